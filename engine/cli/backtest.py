@@ -6,7 +6,7 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
@@ -18,7 +18,7 @@ from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 
 if TYPE_CHECKING:
-    from engine.incidents.backtest.analysis import BacktestIncident, CountedLogLine
+    from engine.incidents.backtest.analysis import BacktestFleet, BacktestIncident, CountedLogLine
     from engine.incidents.backtest.comparison import ComparedIncident
     from engine.incidents.backtest.fleet_history import FleetHistory
     from engine.incidents.backtest.past_alerts import Firing, PastAlert
@@ -36,8 +36,10 @@ __all__ = ["add_arguments", "run"]
 
 REPORT, SETTINGS = "hindsight.html", "hindsight.toml"
 FORMATS = {".html": "HTML", ".md": "Markdown", ".json": "JSON"}
+SLICE_STEPS = 2_880
+"""Samples of each series in one job of the anomaly detector: two days at one a minute."""
 BASELINE_STEPS = 720
-"""Samples taken from the previous chunk so that each chunk can be analysed alone: 12 hours at one a minute."""
+"""Samples taken from the previous slice so that each slice can be analysed alone: 12 hours at one a minute."""
 RETENTION_TOLERANCE_S = 7_200
 """Tolerance for the start of the server's data, which is known only to the hour."""
 MIN_SPAN_S = 1_800
@@ -272,7 +274,7 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     # A process that was already running at the beginning did not restart in this period.
     starts = [it for it in (*starts, *nearby.starts) if it.at_s > past.span.from_s]
     history = _fleet_history(past, kept, changes, starts)
-    noticed, routines = find_incidents(history, _analyze_all(past, kept, changes, nearby.lines))
+    noticed, routines = find_incidents(history, _analyze_all(past, history, nearby.lines))
     found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *starts])
     report = BacktestReport(
         _basis(server.url, past, span, notes, reached),
@@ -302,12 +304,14 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
 class _BacktestJob(NamedTuple):
     """One time slice of the backtest's metrics history, to be analysed in a worker process."""
 
-    kept: "PrometheusResponseCache"
-    past: "DownloadedHistory"
-    place: int
+    grid: "SampleGrid"
+    """The samples of the slice, preceded by those that provide the baseline."""
+    fleet: "BacktestFleet"
+    step_s: float
+    from_s: float
     changes: tuple["ChangeEvent", ...]
     lines: tuple["CountedLogLine", ...] = ()
-    """Log line counts, from the start of the previous chunk onwards."""
+    """Log line counts, from the first sample onwards."""
 
 
 def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
@@ -318,54 +322,39 @@ def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverag
 
 
 def _analyze_all(
-    past: "DownloadedHistory",
-    kept: "PrometheusResponseCache",
-    changes: Sequence["ChangeEvent"],
-    lines: Sequence["CountedLogLine"],
+    past: "DownloadedHistory", history: "FleetHistory", lines: Sequence["CountedLogLine"]
 ) -> list["BacktestIncident"]:
-    """Detect incidents in all time slices of the metrics history in parallel, and merge the results."""
+    """Run the anomaly detector on all time slices of the history in parallel, and merge the results."""
     from engine.cli.parallel import parallel_map
-    from engine.incidents.backtest.analysis import merge_recurrences
+    from engine.incidents.backtest.analysis import BacktestFleet, merge_recurrences
     from engine.incidents.backtest.log_counts import lines_between
+    from engine.incidents.backtest.symptoms import is_judged
 
-    stretches, progress = past.plan.stretches, _BacktestProgress("periods analysed")
-    total, found = len(stretches), list["BacktestIncident"]()
-    jobs = (
-        _BacktestJob(
-            kept, past, place, tuple(changes), lines_between(lines, begin.from_s, stretch.to_s)
-        )
-        for place, (begin, stretch) in enumerate(
-            zip((stretches[0], *stretches), stretches, strict=False)
-        )
-    )
-    began_s = time.monotonic()
-    for done, noticed in enumerate(parallel_map(_analyze_chunk, jobs), 1):
+    rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
+    fleet = BacktestFleet(past.services, past.calls, rates)
+    # The detector is the slow part. It needs the request metrics only to relate logs to failures.
+    signals = [it for it in history.series if lines or not history.serving or not is_judged(it[1])]
+    firsts = range(0, history.steps if signals else 0, SLICE_STEPS)
+
+    def job(first: int) -> _BacktestJob:
+        grid = history.grid(signals, max(0, first - BASELINE_STEPS), first + SLICE_STEPS)
+        from_s, to_s = float(grid.times_s[0]), float(grid.times_s[-1])
+        changes = tuple(it for it in history.releases if it.at_s <= to_s)
+        logged = lines_between(lines, from_s, to_s)
+        return _BacktestJob(grid, fleet, history.step_s, history.time_of(first), changes, logged)
+
+    progress, found = _BacktestProgress("periods analysed"), list["BacktestIncident"]()
+    began_s, total = time.monotonic(), len(firsts)
+    for done, noticed in enumerate(parallel_map(_analyze_chunk, map(job, firsts)), 1):
         found += noticed
         progress(done, total, (time.monotonic() - began_s) / done * (total - done))
-    return merge_recurrences(found, past.plan.step_s)
+    return merge_recurrences(found, history.step_s)
 
 
 def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
-    from engine.incidents.backtest.analysis import BacktestFleet, detect_incidents
+    from engine.incidents.backtest.analysis import detect_incidents
 
-    past = job.past
-    stretch = past.plan.stretches[job.place]
-    changes = [it for it in job.changes if it.at_s <= stretch.to_s]
-    rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
-    fleet = BacktestFleet(past.services, past.calls, rates)
-    return detect_incidents(
-        _grids(job), job.lines, fleet, changes, past.plan.step_s, stretch.from_s
-    )
-
-
-def _grids(job: _BacktestJob) -> Iterator["SampleGrid"]:
-    """Yield the metric samples for the job's time slice, preceded by the last ones of the slice before.
-
-    The earlier samples provide the baseline for detection.
-    """
-    for place in range(max(0, job.place - 1), job.place + 1):
-        grid = _grid(job.past, job.kept, job.past.plan.stretches[place])
-        yield grid if place == job.place else grid.end(BASELINE_STEPS)
+    return detect_incidents([job.grid], job.lines, job.fleet, job.changes, job.step_s, job.from_s)
 
 
 def _grid(

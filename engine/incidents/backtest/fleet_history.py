@@ -123,6 +123,14 @@ class FleetHistory:
         """Return the samples of a series from one time to another, both included."""
         return samples[self.step_of(from_s) : self.step_of(to_s) + 1]
 
+    def grid(self, signals: Sequence[tuple[str, str]], first: int, end: int) -> SampleGrid:
+        """Return some series as a matrix, from the step ``first`` to the step before ``end``."""
+        times_s = (
+            self.from_s + np.arange(first, min(end, self.steps), dtype=np.float64) * self.step_s
+        )
+        values = np.array([self.series[it][first:end] for it in signals], dtype=np.float64)
+        return SampleGrid(tuple(signals), times_s, values)
+
     def requests_of(self, service: str, metric: str) -> Samples | None:
         """Return the request rate that a failure rate is a part of, or None if there is none."""
         name, mark, callee = metric.partition(CALLEE_MARK)

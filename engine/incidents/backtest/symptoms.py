@@ -21,7 +21,7 @@ from engine.incidents.backtest.analysis import LOST_MS, MIN_DETECTABLE_STEPS
 from engine.incidents.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, FleetHistory, Samples
 from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, REQUESTS
 
-__all__ = ["Symptom", "SymptomKind", "find_symptoms", "split_routine", "typical"]
+__all__ = ["Symptom", "SymptomKind", "find_symptoms", "is_judged", "split_routine", "typical"]
 
 DAY_S, WEEK_S = 86_400, 604_800
 MAX_BASELINE_AGE_STEPS = 180
@@ -96,6 +96,12 @@ def typical(samples: Samples) -> float:
     """Return the median of the samples that are present, or NaN if there are none."""
     present = samples[np.isfinite(samples)]
     return float(np.median(present)) if len(present) else float("nan")
+
+
+def is_judged(metric: str) -> bool:
+    """Check whether a metric measures requests, so that ``find_symptoms`` covers it."""
+    name = metric.partition(CALLEE_MARK)[0]
+    return name in (*FAILURES_OF, *FAILURES_OF.values(), LATENCY, CLIENT_LATENCY)
 
 
 def find_symptoms(history: FleetHistory) -> list[Symptom]:
