@@ -91,7 +91,7 @@ async def test_an_assistant_queries_prometheus_and_learns_of_its_mistakes(
         while "matches no series" in (found := await text(client, "promql", query="up")):  # noqa: ASYNC110
             await asyncio.sleep(0.5)
 
-        assert 'service="orders"}: - - ' in found
+        assert 'service="orders"}: -, -, ' in found
         assert found.endswith(" 0")
         assert "parse error" in await text(client, "promql", query="sum(up")
         names = 'count by (__name__) ({__name__=~".*scrape.*"})'

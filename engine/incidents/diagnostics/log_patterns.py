@@ -19,6 +19,8 @@ MAX_SHOWN_PER_SERVICE = 8
 MAX_TRACES = 3
 TRACE_LINES = 10
 MAX_STOPPED = 5
+MIN_REPEATS = 3
+RECENT_S = 15
 MIN_EXPECTED = 10
 """A template counts as stopped only if its earlier rate would have given this many lines."""
 _WEIGHTS = {"critical": 3, "error": 3, "warning": 2}
@@ -110,6 +112,8 @@ class LogPatterns:
             earlier = period.per_minute(it.before, is_baseline=True)
             has_risen = period.per_minute(it.during) > 3 * earlier
             score = _WEIGHTS.get(key[1], 0) + (2.5 if not it.before else 1.5 if has_risen else 0)
+            # A line that repeats until the end matters more than one from an earlier hiccup.
+            score += 0.5 * (it.during >= MIN_REPEATS) * (1 + (it.last_s >= period.to_s - RECENT_S))
             # The source lines of a stack trace have no level, and first appear with its frames.
             is_source = key[1] not in _WEIGHTS and (key[0], it.first_s) in traces
             is_frame = key in frames or (is_source and not names_exception(key[2]))

@@ -50,7 +50,8 @@ def number(value: float | None) -> str:
 
 def series(values: Iterable[float | None]) -> str:
     """Return values in time order on one line, with ``-`` for an interval without data."""
-    return " ".join(map(number, values))
+    # With spaces alone, redaction would take some series for card numbers.
+    return ", ".join(map(number, values))
 
 
 def joined(*parts: object) -> str:

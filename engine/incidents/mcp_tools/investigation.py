@@ -1,5 +1,7 @@
 """The investigation tools: what each is for, and which queries answer it. Only the queries do I/O."""
 
+import re
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -24,6 +26,8 @@ MAX_TRAFFIC_SERVICES = 8
 MAX_LOG_LINE_CHARS = 400
 MAX_LOG_CHARACTERS = 10_000
 LOG_PAGE = 300
+MAX_REPEATS = 3
+_NUMBER = re.compile(r"\d+")
 MAX_SIMILAR = 8
 _LEVELS = {"any": None, "warning": ("warning", "error", "critical"), "error": ("error", "critical")}
 
@@ -154,17 +158,22 @@ async def _logs(context: ToolContext, given: takes.LogsArguments) -> Diagnostics
                 f"Lines of {name} before {clock_time(page.lines[0].at_ms)} are not kept."
             )
     lines: list[str] = []
-    room = MAX_LOG_CHARACTERS
+    room, repeats = MAX_LOG_CHARACTERS, Counter[tuple[str, str]]()
     for name, it in sorted(found, key=lambda pair: pair[1].at_ms)[::-1]:
         text = redact_example(it.text)
         # Searching again after redaction keeps a search from revealing what was removed.
         if given.contains.casefold() not in text.casefold():
+            continue
+        repeats[alike := (name, _NUMBER.sub("0", text))] += 1
+        if repeats[alike] > MAX_REPEATS:
             continue
         line = f"{clock_time(it.at_ms)} {name} {it.level}: {text[:MAX_LOG_LINE_CHARS]}"
         if len(lines) == given.limit or (room := room - len(line)) < 0:
             missing.append("Older matching lines are left out.")
             break
         lines.append(line)
+    if skipped := sum(max(0, it - MAX_REPEATS) for it in repeats.values()):
+        missing.append(f"{skipped} lines that differ from shown ones only in numbers are left out.")
     if not lines:
         missing.insert(0, "No recent line matches. log_patterns covers older lines too.")
     return Diagnostics(tuple(reversed(lines)), tuple(missing))

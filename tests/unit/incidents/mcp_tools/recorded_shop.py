@@ -63,6 +63,7 @@ def write_recording(root: Path) -> DataPaths:
         for at_ms in range(BEGAN_MS - 120_000, END_MS + 1, 1_000):
             history.see(state_at(at_ms), at_ms * 1_000_000)
         lines = [LogEntry(BEGAN_MS, "info", f"{MARKER} ready"), LogEntry(BEGAN_MS, "error", LINE)]
+        lines += [LogEntry(BEGAN_MS + it, "info", f"{MARKER} retry {it}") for it in range(50)]
         history.keep_detail(DetailKind.LOG, "payments", BEGAN_MS + 1_000, lines)
         routes = (RouteTraffic("GET /", 5, 0), RouteTraffic("POST /pay", 2, 1, 250))
         details = ServiceDetails("payments", routes)

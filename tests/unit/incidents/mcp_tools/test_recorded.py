@@ -7,6 +7,7 @@ from typing import get_args
 import pytest
 
 from engine.core.paths import DataPaths
+from engine.incidents.diagnostics.wording import series
 from engine.incidents.mcp_tools import results
 from engine.incidents.mcp_tools.arguments import KubernetesKind
 from engine.incidents.mcp_tools.state_text import change_lines
@@ -101,7 +102,7 @@ async def test_traffic_traces_and_processes_point_to_what_fails(tools):
     traffic = await text(tools, "traffic")
 
     assert traffic.index("POST /pay: 2 requests/s, 100.0% fail") < traffic.index("GET /:")
-    assert "percent failed: 0 0 0 " in traffic
+    assert "percent failed: 0, 0, 0, " in traffic
     assert (await text(tools, "traces")).splitlines()[2].startswith("orders span charge")
     assert "1 of 1 worker of payments waits for 10.0.0.7:5432" in await text(tools, "processes")
 
@@ -110,6 +111,20 @@ async def test_a_search_of_the_log_cannot_confirm_a_secret(tools):
     assert "password=<secret>" in await text(tools, "logs", level="error")
     assert "ready" not in await text(tools, "logs", level="error")
     assert "No recent line matches" in await text(tools, "logs", contains="hunter2")
+
+
+async def test_a_repeated_line_does_not_crowd_out_the_others(tools):
+    found = await text(tools, "logs", service="payments", limit=6)
+
+    assert found.count("retry") == 3
+    assert "ready" in found
+    assert "47 lines that differ" in found
+
+
+def test_a_series_is_not_redacted_as_a_card_number():
+    found = Diagnostics((series([4111, 1111, 1111, 1111]),))
+
+    assert "<card>" not in results.tool_result("metrics-1", found, log_lines=True).text
 
 
 async def test_nothing_after_the_recorded_time_is_revealed(paths, tools):
