@@ -18,9 +18,10 @@ from engine.agents.finding_anomalies import VISITORS
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import find_cause_line
 from engine.agents.new_errors import new_errors, repeats_exception
-from engine.agents.orchestrator_findings import finding_needing_operator
+from engine.agents.orchestrator_findings import finding_needing_operator, outage_began_ms
 from engine.agents.persistent_slowness import stays_slow_after_restart
 from engine.agents.probe_evidence import user_impact_since_ms
+from engine.agents.recovery import is_external_caller
 from engine.agents.repair_fit import fixes_hypothesis
 from engine.agents.resource_kinds import resource_kind
 from engine.agents.service_internals import settings_changed_ms
@@ -63,6 +64,8 @@ from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 
 RECENT_MS = 10_000
 """How far back to look if the onset of the failure is unknown."""
+PROPAGATION_MS = 15_000
+"""Time within which users are affected by the failure of a service that they depend on."""
 INCONCLUSIVE = 0.5
 """No diagnosis is given if the probability that no service is the cause reaches this value."""
 RULED_OUT_WEIGHT = 1.5
@@ -173,7 +176,14 @@ def rank(
     if window.is_stale(now_ms):
         return Diagnosis()
     case = _collect_input(window, manifest, now_ms, replaced)
-    known = [*call_reasons(case.earned), *fact_reasons(case.facts, case.troubles, case.graph)]
+    onsets = {name: onset_ms(case.troubles[name], fact) for name, fact in case.facts.items()}
+    own = [at for name, at in onsets.items() if at is not None and (among is None or name in among)]
+    outage_ms = outage_began_ms(window, now_ms)
+    failed_ms = min(own, default=None) if outage_ms is None else outage_ms
+    known = [
+        *call_reasons(case.earned),
+        *fact_reasons(case.facts, case.troubles, case.graph, failed_ms, among),
+    ]
     errors = new_errors(window, now_ms) if case.users_fail else {}
     known += [
         CauseEvidence(name, EvidenceKind.LINES, NEW_ERROR, it.template)
@@ -196,9 +206,8 @@ def rank(
             CauseEvidence(it, EvidenceKind.GONE, OVERDUE_START_WEIGHT, str(EvidenceKind.GONE))
             for it in late
         ]
-    onsets = [onset_ms(case.troubles[name], fact) for name, fact in case.facts.items()]
     since_ms = min(
-        (at for at in onsets if at is not None),
+        (at for at in onsets.values() if at is not None),
         default=began_ms(window, now_ms)
         or user_impact_since_ms(window, now_ms)
         or now_ms - RECENT_MS,
@@ -208,6 +217,8 @@ def rank(
         window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known, excused=excused
     )
     ranking = found.ranking if among is None else _restrict_ranking(found.ranking, among)
+    if outage_ms is not None:
+        ranking = _for_users(ranking, case, window, among, outage_ms)
     if ranking.nothing >= INCONCLUSIVE:
         return Diagnosis()
     hypotheses = []
@@ -227,6 +238,42 @@ def rank(
                 hypotheses.append(Hypothesis(name, kind, permille, evidence))
     hypotheses.sort(key=lambda hypothesis: -hypothesis.probability_permille)
     return Diagnosis(tuple(hypotheses[:MAX_HYPOTHESES]), _ruled_out(ranking.suspects, case))
+
+
+def _for_users(
+    ranking: Ranking,
+    case: _DiagnosisInput,
+    window: SlidingWindow,
+    among: Collection[ServiceName] | None,
+    outage_ms: int,
+) -> Ranking:
+    """Return the ranking for an outage of users, without failures that no call of theirs leads to.
+
+    Not every call is known. Such a failure is therefore left out only if it began while users were
+    still served, or if a dependency of the service that users call explains the outage.
+    """
+    manifest = window.manifest
+    probed = {link[1] for link, it in window.links.items() if link[0] == USERS and it.newest}
+    entries = entry_services(manifest) | probed
+    is_about_users = among is None or not entries.isdisjoint(among)
+    if not (entries and manifest.call and is_about_users and ranking.suspects):
+        return ranking
+    reached = {it for it, above in case.graph.reached_by.items() if not entries.isdisjoint(above)}
+    first = ranking.suspects[0].service
+    if first in reached or first not in case.facts:
+        return ranking
+    related = _restrict_ranking(ranking, reached)
+    is_explained = related.nothing < INCONCLUSIVE and related.suspects[0].service not in entries
+    fact = case.facts[first]
+    times = (onset_ms(case.troubles[first], fact), *(it.since_ms for it in fact.complaints))
+    is_earlier = outage_ms - min(filter(None, times), default=outage_ms) > PROPAGATION_MS
+    return related if is_explained or is_earlier else ranking
+
+
+def entry_services(manifest: Manifest) -> set[ServiceName]:
+    """Return the services that users call directly."""
+    called = {it.callee for it in manifest.call if is_external_caller(it.caller, manifest)}
+    return called | {ServiceName(it.service) for it in manifest.promises if it.service}
 
 
 def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:

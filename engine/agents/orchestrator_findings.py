@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import line_needing_operator, released_ms
 from engine.agents.probe_evidence import user_impact_since_ms
+from engine.analysis.diagnosis.facts import is_preexisting
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import (
     AssessmentVerdict,
@@ -17,6 +18,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.telemetry.probe_failures import PROBE
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIN_FINDING_AGE_MS = 60_000
@@ -121,12 +123,30 @@ def finding_needing_operator(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> OrchestratorFinding | None:
     """Return a problem reported by the orchestrator that no restart or rollback can fix, or None."""
-    said = next(iter(_service_wide_findings(window, service, now_ms)), None)
-    if said is None or said.is_new_release:
+    found = _service_wide_findings(window, service, now_ms)
+    said = next(iter(found), None) or _new_routing_flaw(window, service, now_ms)
+    if said is None or (said.is_new_release and said.serves):
         return said  # The live release works. It is the new rollout that must be withdrawn.
     changed = released_ms(window, service, now_ms) is not None
     may_mend = said.meaning.restart_may_mend or (changed and said.meaning.release_may_bring)
     return None if may_mend else said
+
+
+def outage_began_ms(window: SlidingWindow, now_ms: int) -> int | None:
+    """Return when users began to fail, even if that is before the window, or None if they are served."""
+    impact_ms, failures = user_impact_since_ms(window, now_ms), window.check_failures
+    probes = (failures.since_ms(it) for it in failures.current(now_ms) if it.check == PROBE)
+    return None if impact_ms is None else min((impact_ms, *probes))
+
+
+def _new_routing_flaw(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> OrchestratorFinding | None:
+    """Return a flaw that blocks the requests of working pods and appeared when users began to fail."""
+    flaws = [it for it in current_findings(window, service, now_ms) if it.meaning.blocks_requests]
+    began_ms = outage_began_ms(window, now_ms) if flaws else None
+    new = (it for it in flaws if began_ms is not None and not is_preexisting(it, began_ms))
+    return next(new, None)
 
 
 def reject_if_operator_needed(

@@ -9,7 +9,7 @@ outside the scope is a separate incident, and so is one that begins later (``bel
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.agents.diagnosis import graph_of
+from engine.agents.diagnosis import entry_services, graph_of
 from engine.agents.recovery import ALARM_PERMILLE, is_external_caller
 from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -188,14 +188,23 @@ def joined_services(
         if manifest.spec(subject) is not None:
             found.add(ServiceName(subject))
         else:
-            found |= _entry_services(manifest)
+            found |= entry_services(manifest)
     return frozenset(found)
 
 
-def _entry_services(manifest: Manifest) -> set[ServiceName]:
-    """Return the services that users call directly."""
-    called = {it.callee for it in manifest.call if is_external_caller(it.caller, manifest)}
-    return called | {ServiceName(it.service) for it in manifest.promises if it.service}
+def is_apart_from_users(
+    incident: IncidentLifecycleState, manifest: Manifest, probed: Iterable[str]
+) -> bool:
+    """Check whether ``incident`` is about services to which no known call of users leads.
+
+    Such an incident has no user impact, even if users fail while it is open. ``probed`` holds the
+    services that the probes request.
+    """
+    entries = {*entry_services(manifest), *probed}
+    if not (entries and manifest.call) or manifest.spec(incident.subject) is None:
+        return False
+    own = _with_callers(initial_services(incident, manifest) | causes_of(incident), manifest)
+    return entries.isdisjoint(own) and not is_user_facing(incident, manifest)
 
 
 def causes_of(incident: IncidentLifecycleState) -> frozenset[ServiceName]:
@@ -225,7 +234,7 @@ def initial_services(
         loud.add(ServiceName(incident.subject))
     elif not incident.anomalies:  # An operator declared the incident, about a machine or an SLO.
         loud = {it.name for it in manifest.service if machine_subject(it.place) == incident.subject}
-        loud = loud or _entry_services(manifest) or {it.name for it in manifest.service}
+        loud = loud or entry_services(manifest) or {it.name for it in manifest.service}
     return frozenset(loud or {anomaly.signal.service for anomaly in incident.anomalies})
 
 

@@ -12,6 +12,10 @@ class FindingObject(msgspec.Struct, frozen=True):
     name: str
 
 
+DEGRADED_CHECK = "workload.degraded"
+"""The ``check`` of a warning that comes from a Kubernetes finding."""
+
+
 class ShownFinding(msgspec.Struct, frozen=True):
     """One finding of a direct check, with its texts. The texts and the object's name are untrusted."""
 

@@ -153,6 +153,8 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("not authorized on", r"not authorized on \S{1,64} to execute command"),
         *("topic authorization failed", "topicauthorization"),
         *("not authorized to access group", "groupauthorization"),
+        # Kubernetes RBAC.
+        ("is forbidden: user ", r" cannot (?:get|list|watch|create|update|patch|delete) resource\b"),
     ),
     "clock-wrong": (
         # AWS, Kerberos, Google.

@@ -10,7 +10,7 @@ from engine.changes.verdicts.outages import outage_periods
 from engine.changes.verdicts.periods import extended, merged
 from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvidence
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
-from engine.core.lifecycle import START_TIME_FACTOR
+from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
@@ -95,7 +95,8 @@ class EvidenceCollector:
         is_http = spec is not None and spec.kind == "http"
         is_dead = window.dead_for(service, now_ms)[0] > 0
         failing = window.bad_answers(service, readings.started_ms, now_ms)
-        is_up = not (is_dead or failing or is_stopped(window, service)) and (
+        is_absent = is_stopped(window, service) or _awaits_process(window, service)
+        is_up = not (is_dead or failing or is_absent) and (
             view is None
             or not view.is_starting(now_ms)
             or bool(readings.routes and view.life.up_ms)
@@ -291,6 +292,14 @@ class EvidenceCollector:
             )
             for at_ms in starts
         )
+
+
+def _awaits_process(window: SlidingWindow, service: ServiceName) -> bool:
+    """Check whether a service should run but has no process yet, as when its pod is Pending."""
+    status = window.status(service)
+    if status is None or status.alive:
+        return False
+    return status.life is None or status.life.state is not ProcessLifecycleState.ENDED
 
 
 def _started_ms(window: SlidingWindow, service: ServiceName) -> int:

@@ -64,6 +64,12 @@ PARTIAL_OUTAGE_FACTOR = 0.6
 """Discount for a service with some working pods, when another service has none."""
 MIN_FINDING_WEIGHT = 0.5
 MAX_AFFECTED_SERVICES = 4
+BLOCKED_REQUESTS_WEIGHT = 3.0
+"""Weight of a routing flaw that is not known to have appeared together with the failure."""
+FLAW_ONSET_MS = 120_000
+"""A flaw that is this much older than a failure was already there while all was well."""
+OLD_FAILURE_FACTOR = 0.6
+"""Discount for pods that had been failing for long when other pods began to fail."""
 
 
 class ServiceFacts(NamedTuple):
@@ -162,16 +168,30 @@ def fact_reasons(
     facts: Mapping[str, ServiceFacts],
     seen: Mapping[str, CallSymptoms],
     graph: DependencyGraph = _UNCONNECTED,
+    began_ms: int | None = None,
+    among: Collection[str] | None = None,
 ) -> list[CauseEvidence]:
-    """Return the root cause evidence from each service's live state, such as its status and health checks."""
+    """Return the root cause evidence from each service's live state, such as its status and health checks.
+
+    Args:
+        facts: The live state of each service.
+        seen: The symptoms of each service, from request counts.
+        graph: The calls between the services.
+        began_ms: When the failure began, if that is known. Older flaws are not its cause.
+        among: The suspects, if other services have their own incidents.
+    """
     found = []
-    is_down = any(it.complaints and _is_down(it.complaints[0]) for it in facts.values())
+    facts = {name: _for_failure_since(it, began_ms) for name, it in facts.items()}
+    suspects = [it for name, it in facts.items() if among is None or name in among]
+    strongest = [it.complaints[0] for it in suspects if it.complaints]
+    is_down = any(map(_is_down, strongest))
     victims = Counter(fact.complaints[0].thing for fact in facts.values() if fact.complaints)
     for service, fact in facts.items():
         below = [facts[it] for it in facts if _depends(service, it, graph)]
         weights = {
             EvidenceKind.GONE: _liveness(fact, seen[service], below),
-            EvidenceKind.EVENTS: _finding_weight(fact, below, victims, is_down=is_down),
+            EvidenceKind.EVENTS: _flaw_weight(fact, strongest, began_ms)
+            or _finding_weight(fact, below, victims, strongest, is_down=is_down),
             EvidenceKind.ALERT: (ALERTED + HINT * fact.alerts) if fact.alerts else 0.0,
             EvidenceKind.RUNNING_OUT: RUNNING_OUT if fact.running_out or fact.stands_still else 0.0,
             EvidenceKind.CHANGE: _change(fact, seen[service]),
@@ -221,7 +241,45 @@ def _is_newly_down_or_hung(fact: ServiceFacts, now_ms: int) -> bool:
 
 
 def _is_down(complaint: OrchestratorFinding) -> bool:
-    return complaint.meaning.keeps_from_work and not complaint.serves
+    is_blocked = complaint.meaning.blocks_requests and not (complaint.is_guess or complaint.suffers)
+    return is_blocked or (complaint.meaning.keeps_from_work and not complaint.serves)
+
+
+def is_preexisting(finding: OrchestratorFinding, began_ms: int) -> bool:
+    """Check whether a service worked in spite of ``finding`` before a failure began at ``began_ms``."""
+    is_tolerated = finding.serves and not (finding.is_new_release or finding.is_of_one_replica)
+    return is_tolerated and began_ms - finding.since_ms > FLAW_ONSET_MS
+
+
+def _for_failure_since(fact: ServiceFacts, began_ms: int | None) -> ServiceFacts:
+    """Return a service's state without the orchestrator's findings that cannot explain a failure."""
+    if began_ms is None:
+        return fact
+    return fact._replace(
+        complaints=tuple(it for it in fact.complaints if not is_preexisting(it, began_ms))
+    )
+
+
+def _flaw_weight(
+    fact: ServiceFacts, strongest: Sequence[OrchestratorFinding], began_ms: int | None
+) -> float:
+    """Return the weight of a service's strongest finding if its pods work in spite of it, or else 0.
+
+    ``strongest`` holds the strongest finding of each suspect. Of several flaws, the newest weighs most.
+    """
+    if not fact.complaints or (flaw := fact.complaints[0]).meaning.keeps_from_work:
+        return 0.0
+    if flaw.meaning.is_symptom or flaw.suffers or flaw.is_guess:
+        return MIN_FINDING_WEIGHT / 2
+    if not flaw.meaning.blocks_requests:
+        return MIN_FINDING_WEIGHT
+    # An undated flaw may be the newest.
+    is_older = any(
+        0 < flaw.since_ms < it.since_ms for it in strongest if it.meaning.blocks_requests
+    )
+    is_uncalled = flaw.kind is OrchestratorFindingKind.NO_ENDPOINTS
+    weight = BLOCKED_REQUESTS_WEIGHT if began_ms is None else FINDING_WEIGHT
+    return weight - HINT * is_older - 2 * HINT * is_uncalled
 
 
 def _is_partial(complaint: OrchestratorFinding) -> bool:
@@ -234,7 +292,12 @@ def _is_partial(complaint: OrchestratorFinding) -> bool:
 
 
 def _finding_weight(
-    fact: ServiceFacts, below: Sequence[ServiceFacts], victims: Mapping[str, int], *, is_down: bool
+    fact: ServiceFacts,
+    below: Sequence[ServiceFacts],
+    victims: Mapping[str, int],
+    strongest: Sequence[OrchestratorFinding],
+    *,
+    is_down: bool,
 ) -> float:
     """Return the evidence weight of the problem that the orchestrator reports for a service.
 
@@ -246,13 +309,11 @@ def _finding_weight(
         fact: The live state of the service.
         below: The live states of its dependencies.
         victims: The number of services that each faulty orchestrator object affects.
-        is_down: Whether the orchestrator reports any service in the fleet as completely down.
+        strongest: The strongest finding of each suspect.
+        is_down: Whether the orchestrator reports any suspect as completely down or unreachable.
     """
     if not fact.complaints:
         return 0.0
-    if not fact.complaints[0].meaning.keeps_from_work:
-        is_weak = fact.complaints[0].meaning.is_symptom or fact.complaints[0].suffers
-        return MIN_FINDING_WEIGHT / (1 + is_weak)
     weight = FINDING_WEIGHT
     if fact.complaints[0].suffers:
         weight = MIN_FINDING_WEIGHT
@@ -260,13 +321,29 @@ def _finding_weight(
         weight = MIN_FINDING_WEIGHT if any(map(_does_not_work, below)) else SYMPTOM
     if is_down and _is_partial(fact.complaints[0]):
         weight *= PARTIAL_OUTAGE_FACTOR
+    if not fact.complaints[0].suffers and _has_long_failed(fact.complaints[0], strongest):
+        weight *= OLD_FAILURE_FACTOR
     others = min(MAX_AFFECTED_SERVICES, victims[fact.complaints[0].thing] - 1)
     weight += HINT * others
     return max(MIN_FINDING_WEIGHT, weight - DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)])
 
 
+def _has_long_failed(
+    finding: OrchestratorFinding, strongest: Sequence[OrchestratorFinding]
+) -> bool:
+    """Check whether ``finding`` is much older than another suspect's independent failure."""
+    return finding.since_ms > 0 and any(
+        it.since_ms - finding.since_ms > LATEST_REPORTED_ONSET_MS
+        for it in strongest
+        if it.thing != finding.thing and not it.suffers and (_is_down(it) or it.is_new_release)
+    )
+
+
 def _does_not_work(fact: ServiceFacts) -> bool:
-    return bool(fact.gone) or any(it.meaning.keeps_from_work for it in fact.complaints)
+    return bool(fact.gone) or any(
+        it.meaning.keeps_from_work or (it.meaning.blocks_requests and not it.is_guess)
+        for it in fact.complaints
+    )
 
 
 def _lines(fact: ServiceFacts, trouble: CallSymptoms) -> float:

@@ -1,7 +1,7 @@
 """Findings from Kubernetes and Docker: which object is at fault and how to fix it. No I/O.
 
-The orchestrator's own message text is never passed on. A finding consists of a kind from this
-module and an object name, restricted to the characters that are valid in names.
+A finding consists of a kind from this module, an object name and a detail. The detail quotes only
+known phrases of the orchestrator, numbers and valid names, never free text from a message.
 """
 
 from collections.abc import Mapping
@@ -11,9 +11,14 @@ import msgspec
 
 from engine._compat.finding_phrases import FORMER_FINDING_PHRASES
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
+from engine.core.types import MAX_TEXT
 
 MAX_FINDINGS = 4
 """Maximum number of findings per service. The most significant come first."""
+SETTLE_MS = 30_000
+"""Objects that are applied together may refer to each other wrongly for this long."""
+MISSING_REPLICAS_MS = 90_000
+"""Time for the cluster to replace a pod, or to add a node for it, before operators are warned."""
 
 
 class OrchestratorFindingKind(StrEnum):
@@ -113,6 +118,20 @@ class OrchestratorFindingKind(StrEnum):
     """One replica has crashed while others run."""
     DRAINED = "drained"
     """Incident Commander took a replica out of rotation a while ago, and nobody has put it back."""
+    NEEDS_LIMITS = "needs-limits"
+    """A quota rejects pods that do not set the requests or limits that it counts."""
+    NO_SERVICE = "no-service"
+    """A Service that others call was deleted, or was never created for its workload."""
+    NO_CLASS = "no-class"
+    """An Ingress names an IngressClass that does not exist, so no controller serves it."""
+    NO_ROLE = "no-role"
+    """A binding of the pods' service account refers to a role that does not exist."""
+    NO_ENDPOINTS = "no-endpoints"
+    """A workload behind a Service is scaled to zero, and no caller is known."""
+    TOO_FEW_REPLICAS = "too-few-replicas"
+    STALLED = "stalled"
+    """A rollout has exceeded its progress deadline."""
+    RESTARTS = "restarts"
 
 
 class FindingExplanation(msgspec.Struct, frozen=True):
@@ -141,6 +160,12 @@ class FindingExplanation(msgspec.Struct, frozen=True):
 
     It is set only for problems that the orchestrator does not fix itself.
     """
+    blocks_requests: bool = False
+    """Whether requests fail because of the problem although the pods work."""
+    warn_after_ms: int | None = None
+    """The age at which operators get a warning about the problem, or None if they get none."""
+    is_state: bool = False
+    """Whether the finding describes a degraded state, for which other findings give the cause."""
 
 
 _SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
@@ -268,11 +293,14 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
         "routes to a missing backend or a wrong port",
         "compare the object's names and ports with the existing Services and pods",
         keeps_from_work=False,
+        blocks_requests=True,
+        warn_after_ms=SETTLE_MS,
     ),
     OrchestratorFindingKind.SHUTS_OUT: FindingExplanation(
         "blocks all incoming traffic to the pods",
         "allow traffic from the pods' callers",
         keeps_from_work=False,
+        blocks_requests=True,
     ),
     OrchestratorFindingKind.NEEDED: FindingExplanation(
         "is a dependency of the pods and is down",
@@ -307,12 +335,16 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
         release_may_bring=False,
         keeps_from_work=False,
         command="kubectl scale {thing} --replicas=1",
+        blocks_requests=True,
+        warn_after_ms=SETTLE_MS,
     ),
     OrchestratorFindingKind.CALLS_NOBODY: FindingExplanation(
         "calls a Service or port that does not exist",
         "correct the address in the workload's configuration",
         keeps_from_work=False,
         command="kubectl get services",
+        blocks_requests=True,
+        warn_after_ms=SETTLE_MS,
     ),
     OrchestratorFindingKind.CUTS_OFF: FindingExplanation(
         "blocks the pods from reaching their dependencies",
@@ -416,6 +448,68 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
         command="docker logs --tail 50 {name}",
         incident_after_ms=10_000,
     ),
+    OrchestratorFindingKind.NEEDS_LIMITS: FindingExplanation(
+        "requires requests or limits that the pods do not set",
+        "set them in the resources of each container, or add a LimitRange with defaults",
+    ),
+    OrchestratorFindingKind.NO_SERVICE: FindingExplanation(
+        "does not exist, although workloads call it",
+        "create the Service, or correct the address in its callers' configuration",
+        release_may_bring=False,
+        keeps_from_work=False,
+        command="kubectl get services",
+        blocks_requests=True,
+        warn_after_ms=SETTLE_MS,
+    ),
+    OrchestratorFindingKind.NO_CLASS: FindingExplanation(
+        "names an IngressClass that does not exist",
+        "correct the class name, or install the ingress controller",
+        release_may_bring=False,
+        keeps_from_work=False,
+        command="kubectl get ingressclasses",
+        blocks_requests=True,
+        warn_after_ms=SETTLE_MS,
+    ),
+    OrchestratorFindingKind.NO_ROLE: FindingExplanation(
+        "grants the pods no permissions, because its role does not exist",
+        "create the role, or recreate the binding with the right role",
+        release_may_bring=False,
+        keeps_from_work=False,
+        warn_after_ms=SETTLE_MS,
+    ),
+    OrchestratorFindingKind.NO_ENDPOINTS: FindingExplanation(
+        "is scaled to zero, so its Service has no endpoints",
+        "scale the workload up if it is still needed",
+        release_may_bring=False,
+        keeps_from_work=False,
+        command="kubectl scale {thing} --replicas=1",
+        blocks_requests=True,
+    ),
+    OrchestratorFindingKind.TOO_FEW_REPLICAS: FindingExplanation(
+        "has too few ready replicas",
+        "check the pods that are not ready",
+        is_symptom=True,
+        keeps_from_work=False,
+        warn_after_ms=MISSING_REPLICAS_MS,
+        is_state=True,
+    ),
+    OrchestratorFindingKind.STALLED: FindingExplanation(
+        "has a stalled rollout",
+        "check the pods of the newest ReplicaSet",
+        is_symptom=True,
+        keeps_from_work=False,
+        warn_after_ms=0,
+        is_state=True,
+    ),
+    OrchestratorFindingKind.RESTARTS: FindingExplanation(
+        "restarts repeatedly",
+        "read the log of the previous container",
+        is_symptom=True,
+        keeps_from_work=False,
+        command="kubectl logs {thing} --previous",
+        warn_after_ms=0,
+        is_state=True,
+    ),
 }
 
 
@@ -431,11 +525,14 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
     since_ms: int = 0
     """When the problem began, in Unix milliseconds, or 0 if unknown."""
     detail: str = ""
-    """An exit code, or the name of the resource that is short."""
+    """The orchestrator's reason and the field that it concerns, such as an exit code or a probe."""
     serves: bool = False
     """Whether other pods of the service still work."""
     is_new_release: bool = False
-    """Whether all failing pods run a new release while the working pods run the previous one."""
+    """Whether all failing pods run a new release while the working pods run the previous one.
+
+    If no pod works, it tells whether a new release has just begun to use the object at fault.
+    """
     suffers: bool = False
     """Whether another failure, which is reported separately, may be the cause."""
 
@@ -450,9 +547,22 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
         return self.serves and self.meaning.incident_after_ms is not None
 
     @property
+    def is_guess(self) -> bool:
+        """Whether the finding is about an unknown host name that the workload has always had.
+
+        Such a name is often an optional dependency, or no address at all.
+        """
+        return self.kind is OrchestratorFindingKind.CALLS_NOBODY and not self.since_ms
+
+    @property
     def in_words(self) -> str:
-        """The finding as text, such as ``Secret orders-key does not exist, or lacks a key``."""
-        return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
+        """The finding as text, such as ``Secret orders-key does not exist, or lacks a key``.
+
+        The detail is shortened so that the text fits into the ledger.
+        """
+        words = f"{self.thing} {self.meaning.says}"
+        detail = self.detail[: max(0, MAX_TEXT - len(words) - len(" ()"))]
+        return f"{words} ({detail})" if detail else words
 
 
 def in_current_wording(words: str) -> str:

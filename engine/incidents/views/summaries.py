@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from engine.agents.direct_causes import with_dependencies
-from engine.agents.scope import is_user_facing, scope_of
+from engine.agents.scope import is_apart_from_users, is_user_facing, scope_of
 from engine.agents.sources import alert_digest
 from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -179,8 +179,10 @@ def open_incident_summary(
         findings=feelings.findings.get(incident.key, ()) if feelings is not None else (),
         commits=feelings.commits if feelings is not None else (),
     )
-    # The cause must not change when its log line leaves the window.
-    earlier = {it.line: it.told for it in before.suspects if it.line} if before is not None else {}
+    # The cause must not change when its log line leaves the window, or a count in its finding changes.
+    known = before.suspects if before is not None else ()
+    earlier = {it.complaint: "" for it in known if it.complaint}
+    earlier |= {it.line: it.told for it in known if it.line}
 
     def reads(evidence: HypothesisEvidence) -> str | None:
         found = cause_from_log_line(window, evidence)
@@ -207,8 +209,12 @@ def _since_ms(opened_ms: int, felt: UserImpact, before: IncidentSummary | None) 
     return min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
 
 
-def _is_shared(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
-    """Check whether another open incident may be the cause of the user impact."""
+def _is_shared(
+    incident: IncidentLifecycleState, council: IncidentStateMachine, feelings: ImpactTracker | None
+) -> bool:
+    """Check whether the user impact may have another cause, such as another open incident."""
+    if is_apart_from_users(incident, council.manifest, feelings.probed if feelings else ()):
+        return True
     others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     is_about_users = incident.subject == council.manifest.objective.subject
     return not is_about_users and any(it.key != incident.key for it in others)
@@ -219,7 +225,7 @@ def _total_impact(
 ) -> UserImpact:
     if feelings is None:
         return UserImpact()
-    is_shared = _is_shared(incident, council)
+    is_shared = _is_shared(incident, council, feelings)
     subject = council.manifest.objective.subject
     felt = feelings.end(incident.key, subject, is_shared=is_shared)
     measured = feelings.measured.get(incident.key)
@@ -284,7 +290,7 @@ def _current_impact(
 ) -> UserImpact:
     """Return the incident's current user impact, or none if another incident may be its cause."""
     subject = council.manifest.objective.subject
-    if _is_shared(incident, council):
+    if _is_shared(incident, council, feelings):
         return UserImpact()
     felt = feelings.of(incident.key, subject) if feelings is not None else UserImpact(subject)
     probe = council.probes.get(subject)

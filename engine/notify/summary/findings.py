@@ -26,7 +26,7 @@ from engine.core.installation import COMMAND
 from engine.core.types import Digest, Finding, SourceKind
 from engine.notify.summary.phrases import is_finding_anomaly
 from engine.stream.changes import UNHEALTHY_CHECK
-from engine.stream.findings import FindingObject, ShownFinding
+from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
 from engine.stream.state import WarningRow
 from engine.telemetry.check_results import TRAFFIC_PREFIX
 
@@ -76,6 +76,8 @@ def describe_without_text(warning: WarningRow) -> str:
     title = check.title if check is not None else "A check has found a problem"
     if warning.check == UNHEALTHY_CHECK:
         title = "A change was judged unhealthy"
+    elif warning.check == DEGRADED_CHECK:
+        title = "A Kubernetes workload is degraded"
     return f"{title} ({f'service {warning.service}' if warning.service else 'host'})"
 
 

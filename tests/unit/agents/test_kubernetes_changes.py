@@ -7,6 +7,7 @@ from engine.changes.observer import ChangeOwner
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
+from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeKind, ChangeVerdict, RollBack
 from engine.telemetry.samples import ChangesObservation
 from tests.unit.agents.checked_site import WEB
@@ -126,3 +127,21 @@ def test_a_bad_config_map_does_not_roll_back_an_earlier_release():
     )
 
     assert not site.proposed()
+
+
+def test_a_recreated_workload_whose_new_claim_has_no_class_is_rolled_back():
+    site = ClusterSite()
+    respond = site.traffic.respond
+    change = site.deploy_without_saved_state(ChangeKind.KUBERNETES, "template", "2")
+    site.traffic.respond = respond  # Only the orchestrator's finding shows the fault.
+    starting = {"alive": False, "started_ms": 0, "run": "", "phase": OrchestratorPhase.STARTING}
+    site.processes[WEB] = replace(site.processes[WEB], may_take_ms=120_000, **starting)
+    missing = OrchestratorFinding(
+        OrchestratorFindingKind.MISSING, "StorageClass fast", site.now_ms, is_new_release=True
+    )
+    site.rollout = {"complaints": (missing,)}
+
+    site.run_until(site.proposed, 120)
+
+    assert site.agreed(change).verdict is ChangeVerdict.UNHEALTHY
+    assert site.proposed() == {RollBack}

@@ -125,6 +125,9 @@ class Terminated(msgspec.Struct, frozen=True, rename="camel"):
     exit_code: int = 0
     reason: str = ""
     finished_at: str | None = ""
+    started_at: str | None = ""
+    message: str = ""
+    """The runtime's error, or the container's termination message. This is untrusted text."""
 
     @property
     def how(self) -> str:

@@ -4,7 +4,11 @@ import json
 
 import pytest
 
-from engine.consensus.cluster.findings import OrchestratorFinding, remedy_for_finding
+from engine.consensus.cluster.findings import (
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+    remedy_for_finding,
+)
 from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from engine.remediation.orchestrators.kubernetes.state import unix_ms
@@ -40,4 +44,6 @@ def test_the_broken_object_is_named_first_with_the_command_to_run(it: Snapshot) 
 def test_a_healthy_cluster_has_no_findings_even_during_routine_work() -> None:
     found = {it.name: complaints(it) for it in read(HERE / "healthy.json.xz")}
     assert len(found) >= 50
-    assert not {name: told for name, told in found.items() if told}
+    kinds = {it.kind for told in found.values() for own in told.values() for it in own}
+    # A workload that was scaled to zero is a suspect if something fails, but nobody is notified.
+    assert kinds == {OrchestratorFindingKind.NO_ENDPOINTS}

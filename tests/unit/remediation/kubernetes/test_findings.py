@@ -125,7 +125,7 @@ def test_objects_that_cannot_be_read_are_counted_and_hide_no_others() -> None:
 def test_deliberately_stopped_and_unmonitored_workloads_have_no_findings() -> None:
     none = workload("orders")
     none[0]["spec"]["replicas"] = 0
-    assert not told(none, service("orders", {"app": "orders"}))
+    assert not told(none)
     assert not told(workload("unknown", pod(container("ImagePullBackOff"))))
 
 

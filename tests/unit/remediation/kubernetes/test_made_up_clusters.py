@@ -50,11 +50,11 @@ COLLECTIONS = {
     "volumes": named(volumes.FAILURES),
 }
 LEAST = {
-    "several that fail": 51,
+    "several that fail": 52,
     "one program": 54,
-    "refused": 42,
+    "refused": 43,
     "bystanders": 15,
-    "dependent": 9,
+    "dependent": 10,
     "frequent": 14,
     "hidden": 7,
     "machines": 7,

@@ -24,6 +24,7 @@ error credential-refused Microsoft.Data.SqlClient.SqlException (0x80131904): Log
 warning memory-used-up orders.service: Failed with result 'oom-kill'.
 error quota-used-up smtplib.SMTPDataError: (454, b'Throttling failure: Daily message quota exceeded.')
 error quota-used-up botocore.errorfactory.ServiceQuotaExceededException: An error occurred (ServiceQuotaExceededException) when calling the CreateAgent operation: maxAgents limit exceeded
+error rights-refused ERROR failed to list: pods is forbidden: User "system:serviceaccount:shop:orders" cannot list resource "pods" in API group ""
 error rights-refused ERROR 1142 (42000): SELECT command denied to user 'shop'@'10.0.0.7' for table 'orders'
 critical rights-refused 2026-12-22 07:12:01.123 UTC [71] FATAL:  no pg_hba.conf entry for host "10.0.0.7", user "shop", database "shop", no encryption
 error certificate-expired Error: invalid peer certificate: certificate expired: verification time 1766387521 (UNIX), but certificate is not valid after 1766000000 (387521 seconds ago)

@@ -12,6 +12,7 @@ from engine.remediation.orchestrators.kubernetes.diagnose.messages import (
 )
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
 from engine.remediation.orchestrators.kubernetes.diagnose.pods import PodDiagnoser
+from engine.remediation.orchestrators.kubernetes.diagnose.quotes import quota_reason, refusal_reason
 from engine.remediation.orchestrators.kubernetes.state import unix_ms
 
 _CREATE_FAILED_REASONS = (
@@ -68,11 +69,16 @@ class AdmissionDiagnoser:
             return self._asked(asked[1] or "", asked[2] or "", message, maker)
         found = parse_object_fault(message)
         if found and not self._cluster.is_there(found, at_ms):
-            return found
+            is_quota = found.thing.startswith("ResourceQuota ")
+            return self._of_quota(found, quota_reason(message), maker) if is_quota else found
         if limit := _LIMITED.search(message):
             there = self._cluster.kinds["LimitRange"]
             own = [it for it in there if f"'{limit[1]}'" in str(it.spec)] or there
-            return ObjectFault(OrchestratorFindingKind.NOT_ALLOWED, own[0].title if own else "")
+            return ObjectFault(
+                OrchestratorFindingKind.NOT_ALLOWED,
+                own[0].title if own else "",
+                refusal_reason(message),
+            )
         for it in self._cluster.kinds["MutatingWebhookConfiguration"]:
             if any(f'"{one.get("name")}"' in message for one in it.webhooks):
                 return ObjectFault(OrchestratorFindingKind.REFUSED, it.title)
@@ -83,7 +89,15 @@ class AdmissionDiagnoser:
         if _NO_POLICY.search(message):
             account = maker.pattern.spec.service_account_name or "default"
             return ObjectFault(OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account}")
-        return ObjectFault(OrchestratorFindingKind.REFUSED)
+        return ObjectFault(OrchestratorFindingKind.REFUSED, "", refusal_reason(message))
+
+    def _of_quota(self, found: ObjectFault, reason: str, maker: KubernetesObject) -> ObjectFault:
+        """Return a quota's rejection. For missing limits, the newer of quota and release is at fault."""
+        quota = self._cluster.named.get(found.thing)
+        is_new = quota is not None and quota.edited_ms > maker.made_ms
+        if found.kind is OrchestratorFindingKind.NEEDS_LIMITS and not is_new:
+            return ObjectFault(OrchestratorFindingKind.REFUSED, "", f"{found.thing}: {reason}")
+        return found._replace(detail=reason)
 
     def _asked(
         self, named: str, service: str, message: str, maker: KubernetesObject
@@ -104,6 +118,12 @@ class AdmissionDiagnoser:
                 if ill[1].thing
                 else ObjectFault(OrchestratorFindingKind.NO_ANSWER, own_title)
             )
+        for it in self._cluster.things.workloads if asked and asked.selector and not behind else ():
+            is_top = self._cluster.maker(it.metadata, it.title) == it.title
+            if is_top and it.replicas == 0 and asked and asked.selects(it.pattern.metadata.labels):
+                return ObjectFault(
+                    OrchestratorFindingKind.NO_ANSWER, it.title, "spec.replicas is 0"
+                )
         kinds = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
         hooks = [it for kind in kinds for it in self._cluster.kinds[kind]]
         own = (it.title for it in hooks if any(one.get("name") == named for one in it.webhooks))

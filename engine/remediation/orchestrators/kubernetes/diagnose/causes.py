@@ -1,6 +1,8 @@
 """Root causes for pods that exit or are not ready because something they need is broken. No I/O."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 
 from msgspec.structs import replace
 
@@ -17,7 +19,9 @@ from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import (
     mentioned_config_maps,
     referenced_objects,
 )
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import ObjectFault
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
+from engine.remediation.orchestrators.kubernetes.diagnose.quotes import valid_name
 from engine.remediation.orchestrators.kubernetes.diagnose.routes import RouteDiagnoser
 from engine.remediation.orchestrators.kubernetes.value_parsing import has_valid_syntax
 
@@ -25,6 +29,8 @@ CHANGE_WINDOW_MS = 600_000
 """A change that was made longer before a failure is rarely its cause."""
 SLACK_MS = 60_000
 """Tolerance for timestamps. Objects of one deployment are not created at once, and failures are reported late."""
+MIN_NODE_VICTIMS = 3
+"""Number of workloads that must fail on one node to implicate it. Two may share another cause."""
 _Findings = tuple[OrchestratorFinding, ...]
 
 
@@ -54,7 +60,10 @@ class CauseAnalyzer:
             return (replace(told[0], suffers=True), *told[1:])
         if not _is_only_symptom(told):
             return told
-        for kind, thing in self._causes(self._cluster.named[title], told[0]):
+        maker = self._cluster.named[title]
+        if routing := self._routing_cause(maker, told[0]):
+            return (routing, *told)[:MAX_FINDINGS]
+        for kind, thing in self._causes(maker, told[0]):
             is_told = kind is OrchestratorFindingKind.NEEDED and bool(self._told.get(thing))
             cause = replace(told[0], kind=kind, thing=thing, detail="", suffers=is_told)
             return (cause, *(it for it in told if it.thing != thing))[:MAX_FINDINGS]
@@ -63,12 +72,45 @@ class CauseAnalyzer:
         is_above = self._called_and_ill and not self._routes.leading[title]
         return (replace(told[0], suffers=is_above), *told[1:])
 
+    def _routing_cause(
+        self, maker: KubernetesObject, first: OrchestratorFinding
+    ) -> OrchestratorFinding | None:
+        """Return the missing Service that explains why a workload's pods fail, or None."""
+        for it in () if first.serves else self._routes.wrong_addresses(maker):
+            if it.kind in (OrchestratorFindingKind.NO_SERVICE, OrchestratorFindingKind.QUOTA):
+                is_quota = it.kind is OrchestratorFindingKind.QUOTA
+                kind = it.kind if is_quota else OrchestratorFindingKind.MISSING
+                return replace(first, kind=kind, thing=it.thing, detail=it.detail)
+        return None
+
+    @cached_property
+    def _bad_nodes(self) -> set[str]:
+        """The nodes on which several workloads fail and none works, while pods work elsewhere."""
+        failing: defaultdict[str, set[str]] = defaultdict(set)
+        working = set[str]()
+        for title, findings in self._told.items():
+            for pod in self._cluster.pods[title] if "Job" not in title.partition(" ")[0] else ():
+                if self._cluster.works(pod):
+                    working.add(pod.spec.node_name)
+                elif pod.spec.node_name and _is_only_symptom(findings):
+                    failing[pod.spec.node_name].add(title)
+        if not working or len(failing) != 1:
+            return set()
+        return {it for it, own in failing.items() if len(own) >= MIN_NODE_VICTIMS} - working
+
+    def _failing_node(self, maker: KubernetesObject) -> str:
+        """Return the title of the node on which this and other workloads fail, or ""."""
+        nodes = {it.spec.node_name for it in self._cluster.pods[maker.title]} & self._bad_nodes
+        return f"Node {nodes.pop()}" if nodes else ""
+
     def _causes(
         self, maker: KubernetesObject, first: OrchestratorFinding
     ) -> Iterator[tuple[OrchestratorFindingKind, str]]:
         """Yield the possible causes of a workload's failure, most certain first."""
         for thing in self._needed(maker):
             yield OrchestratorFindingKind.NEEDED, thing
+        if first.thing == maker.title and (node := self._failing_node(maker)):
+            yield OrchestratorFindingKind.NODE, node
         if not first.is_new_release:
             for thing in self._changed(maker, first):
                 yield OrchestratorFindingKind.CHANGED, thing
@@ -99,6 +141,8 @@ class CauseAnalyzer:
             if service.selector and self._routes.leads_nowhere(service):
                 yield behind[0].title if behind else service.title
             for it in behind:
+                if any(_is_new_block(one, maker) for one in self._told[it.title]):
+                    yield it.title
                 if any(map(self._cluster.wavers, self._cluster.pods[it.title])):
                     yield it.title
 
@@ -169,6 +213,24 @@ def _binds_account(binding: KubernetesObject, namespace: str, account: str) -> b
     own = "" if binding.kind == "ClusterRoleBinding" else namespace
     named = ((it.get("name"), it.get("namespace") or own) for it in binding.subjects or ())
     return (account, namespace) in named
+
+
+def _is_new_block(finding: OrchestratorFinding, caller: KubernetesObject) -> bool:
+    """Check whether a finding keeps requests from a workload, and ``caller`` never worked with it."""
+    is_inbound = finding.thing.startswith(("Service ", "NetworkPolicy "))
+    return finding.meaning.blocks_requests and is_inbound and finding.since_ms >= caller.made_ms
+
+
+def missing_roles(cluster: NamespaceSnapshot, maker: KubernetesObject) -> Iterator[ObjectFault]:
+    """Yield the bindings of a workload's service account whose Role does not exist."""
+    account = maker.pattern.spec.service_account_name or "default"
+    for it in cluster.kinds["RoleBinding"]:
+        role = f"{it.role_ref.get('kind')} {valid_name(it.role_ref.get('name'))}"
+        is_own = _binds_account(it, maker.metadata.namespace, account)
+        if is_own and not role.endswith("?") and cluster.lacks(role):
+            yield ObjectFault(
+                OrchestratorFindingKind.NO_ROLE, it.title, f"roleRef {role}", it.edited_ms
+            )
 
 
 def _is_only_symptom(told: _Findings) -> bool:

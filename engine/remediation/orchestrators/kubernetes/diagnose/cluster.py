@@ -2,8 +2,9 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
+from itertools import pairwise
 
 from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.remediation.orchestrators.kubernetes.diagnose.messages import ObjectFault
@@ -12,7 +13,9 @@ from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
     KubernetesObject,
     NamespaceObjects,
 )
+from engine.remediation.orchestrators.kubernetes.diagnose.quotes import labels_text
 from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod, unix_ms
+from engine.remediation.orchestrators.kubernetes.value_parsing import parse_quantity
 
 RECENT_MS = 600_000
 """Older events of working pods are ignored."""
@@ -112,6 +115,30 @@ class NamespaceSnapshot:
         it = self.named.get(found.thing)
         is_absent = found.kind is OrchestratorFindingKind.MISSING and not found.detail
         return is_absent and it is not None and it.made_ms > said_ms
+
+    def releases(self, maker: KubernetesObject) -> list[KubernetesObject]:
+        """Return a workload's ReplicaSets, newest first, or the workload itself if it has none."""
+        sets = [it for it in self.parts[maker.title] if it.kind == "ReplicaSet"]
+        return sorted(sets, key=lambda it: -it.metadata.revision) or [maker]
+
+    def introduced_ms(self, maker: KubernetesObject, has_flaw: Callable[[Pod], bool]) -> int:
+        """Return when a release brought a flaw into the pod template, or 0 if all releases had it."""
+        for newer, older in pairwise(self.releases(maker)):
+            if not has_flaw(older.pattern):
+                return newer.made_ms
+        return 0
+
+    def exhausted_quota(self, *resources: str) -> ObjectFault | None:
+        """Return the ResourceQuota that has none of one of ``resources`` left, or None."""
+        for it in self.kinds["ResourceQuota"]:
+            hard, used = it.status.get("hard") or {}, it.status.get("used") or {}
+            for name in (name for name in resources if name in hard and name in used):
+                if parse_quantity(str(used[name])) >= parse_quantity(str(hard[name])):
+                    detail = f"spec.hard {labels_text([(name, str(hard[name]))])}"
+                    return ObjectFault(
+                        OrchestratorFindingKind.QUOTA, it.title, detail, it.edited_ms
+                    )
+        return None
 
     def found_by(self, selecting: KubernetesObject) -> Sequence[Pod]:
         """Return the pods that a Service, network policy or disruption budget selects."""

@@ -2,12 +2,17 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 from engine.remediation.orchestrators.kubernetes.state import Pod
 
 MAX_SCANNED_CHARS = 65_536
 """Number of characters of a pod's environment and commands that are searched for Services."""
+MAX_CACHED_TEXTS = 4_096
+"""Number of settings whose addresses are cached. Each diagnosis searches the same ones."""
+MAX_CACHED_FILES = 256
+_URL = re.compile(r"://(?:[^/@\s]{0,200}@)?([a-z][a-z0-9.-]{0,252}(?::\d{2,5})?)")
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]{0,20}://(?:[^/@\s]{0,200}@)?")
 _HOST = re.compile(
     r"(?<![^\s,;=\"'(])([a-z][a-z0-9-]{0,62}(?:\.[a-z0-9-]{1,63}){0,6})(?::(\d{2,5})(?!\d))?(?![\w.-])"
@@ -88,9 +93,21 @@ def called_services(pod: Pod) -> dict[str, int]:
     words = [str(it.get("value") or "") for it in _variables(pod)]
     for it in containers(pod):
         words += map(str, (*(it.get("command") or ()), *(it.get("args") or ())))
-    found = _HOST.findall(_SCHEME.sub(" ", " ".join(words)[:MAX_SCANNED_CHARS]))
-    ports = {_service_in(host, pod.metadata.namespace): int(port or 0) for host, port in found}
-    return {name: port for name, port in sorted(ports.items()) if name not in ("", "localhost")}
+    return dict(services_in(" ".join(words), pod.metadata.namespace))
+
+
+@lru_cache(MAX_CACHED_TEXTS)
+def services_in(text: str, namespace: str) -> tuple[tuple[str, int], ...]:
+    """Return the possible names of Services of ``namespace`` in a text, each with its port or 0."""
+    found = _HOST.findall(_SCHEME.sub(" ", text[:MAX_SCANNED_CHARS]))
+    ports = {_service_in(host, namespace): int(port or 0) for host, port in found}
+    return tuple(it for it in sorted(ports.items()) if it[0] not in ("", "localhost"))
+
+
+@lru_cache(MAX_CACHED_FILES)
+def urls_in(text: str) -> str:
+    """Return the hosts and ports of the URLs in a file's text, separated by spaces."""
+    return " ".join(dict.fromkeys(_URL.findall(text)))
 
 
 def _service_in(host: str, namespace: str) -> str:

@@ -9,8 +9,13 @@ from engine.consensus.cluster.findings import (
     OrchestratorFindingKind,
 )
 from engine.remediation.orchestrators.kubernetes.diagnose.admission import AdmissionDiagnoser
-from engine.remediation.orchestrators.kubernetes.diagnose.causes import CauseAnalyzer
-from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
+from engine.remediation.orchestrators.kubernetes.diagnose.causes import CauseAnalyzer, missing_roles
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import (
+    POD_STARTUP_MS,
+    NamespaceSnapshot,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.degraded import degraded_state
+from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import referenced_objects
 from engine.remediation.orchestrators.kubernetes.diagnose.history import FindingHistory
 from engine.remediation.orchestrators.kubernetes.diagnose.messages import OBJECT_TITLE, ObjectFault
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
@@ -20,6 +25,12 @@ from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
 from engine.remediation.orchestrators.kubernetes.diagnose.pods import PodDiagnoser
 from engine.remediation.orchestrators.kubernetes.diagnose.routes import RouteDiagnoser
 from engine.remediation.orchestrators.kubernetes.state import Pod
+
+_POD_RESOURCES = (
+    *("pods", "count/pods", "cpu", "memory"),
+    *("requests.cpu", "requests.memory", "limits.cpu", "limits.memory"),
+)
+"""The resources of a quota that each new pod uses."""
 
 
 def diagnose_namespace(
@@ -51,25 +62,25 @@ class _NamespaceDiagnoser:
         self._refusals = AdmissionDiagnoser(cluster, self._pods)
         there = cluster.things.workloads
         makers = [it for it in there if cluster.maker(it.metadata, it.title) == it.title]
-        self._routes = RouteDiagnoser(cluster, makers)
-        self._told = {it.title: self._of(it) for it in makers}
+        self._routes = RouteDiagnoser(cluster, makers, history.deleted_ms)
+        found = history.with_first_times({it.title: self._of(it) for it in makers})
+        self._told = {title: _merged(it) for title, it in found.items()}
         self._causes = CauseAnalyzer(cluster, self._routes, self._told)
 
     def explained(self, title: str) -> tuple[OrchestratorFinding, ...]:
-        """Return a workload's findings, preceded by their root cause if one is found."""
+        """Return a workload's findings, preceded by their root cause and followed by its degraded state."""
         it = self._cluster.named.get(title)
         first = self._cluster.maker(it.metadata, title) if it else ""
-        return self._causes.explained(first) if first in self._told else ()
+        if first not in self._told:
+            return ()
+        causes = self._causes.explained(first)
+        state = degraded_state(self._cluster, self._history, self._cluster.named[first], causes)
+        return (*causes[: MAX_FINDINGS - 1], state) if state else causes
 
-    def _of(self, maker: KubernetesObject) -> tuple[OrchestratorFinding, ...]:
+    def _of(self, maker: KubernetesObject) -> list[OrchestratorFinding]:
         """Return the problems of one workload, without tracing them to other workloads."""
         if maker.replicas == 0:
-            names = (it.metadata.name for it in self._routes.leading[maker.title])
-            since_ms = self._history.scaled_to_zero_ms.get(maker.title, 0)
-            off = OrchestratorFinding(
-                OrchestratorFindingKind.SWITCHED_OFF, maker.title, since_ms, serves=True
-            )
-            return (off,) if any(self._routes.callers[it] for it in names) else ()
+            return self._of_scaled_to_zero(maker)
         newest = self._newest(maker)
         pods = self._lasting(maker, newest.replicas)
         well = [it for it in pods if self._cluster.works(it)]
@@ -82,18 +93,60 @@ class _NamespaceDiagnoser:
                 told.append(
                     (ObjectFault(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers"), idle_ms)
                 )
-        if well:
-            ready_ms = max(map(self._cluster.since_ms, well))
-            told += [(it, ready_ms) for it in self._routes.astray(maker, well)]
+            is_short = not told and len(pods) < (newest.replicas or 0)
+            if is_short and (full := self._cluster.exhausted_quota(*_POD_RESOURCES)):
+                # The event about the rejection may have expired.
+                short_ms = self._history.short_since_ms.get(maker.title, self._cluster.now_ms)
+                told.append((full, short_ms))
         found = []
         for why, at_ms in told:
-            thing = why.thing if OBJECT_TITLE.fullmatch(why.thing) else maker.title
-            serves = bool(well) and why.kind is not OrchestratorFindingKind.FINDS_NO_POD
-            of_release = serves and not new and FINDING_EXPLANATIONS[why.kind].keeps_from_work
-            found.append(
-                OrchestratorFinding(why.kind, thing, at_ms, why.detail, serves, of_release)
+            of_release = bool(well) and not new and FINDING_EXPLANATIONS[why.kind].keeps_from_work
+            of_release |= not well and self._came_with_release(maker, why, at_ms)
+            found.append(_finding(maker, why, at_ms, serves=bool(well), of_release=of_release))
+        flaws = self._flaws(maker, well) if well else []
+        if len(well) == len(pods):
+            # A restart that the pods have recovered from must not hide a newer flaw.
+            newest_ms = max((it.since_ms for it in flaws if it.meaning.blocks_requests), default=0)
+            found = [it for it in found if not it.meaning.is_symptom or it.since_ms >= newest_ms]
+        return [*found, *flaws]
+
+    def _flaws(self, maker: KubernetesObject, well: Sequence[Pod]) -> list[OrchestratorFinding]:
+        """Return the problems of the objects around a workload whose pods ``well`` work."""
+        return [
+            _finding(
+                maker, it, it.since_ms, serves=it.kind is not OrchestratorFindingKind.FINDS_NO_POD
             )
-        return _merged(found)
+            for it in (*self._routes.astray(maker, well), *missing_roles(self._cluster, maker))
+        ]
+
+    def _came_with_release(self, maker: KubernetesObject, why: ObjectFault, at_ms: int) -> bool:
+        """Check whether a fault is in an object that only the newest release uses, and began with it."""
+        newest, *older = self._cluster.releases(maker)
+        if not older or not 0 <= at_ms - newest.made_ms <= POD_STARTUP_MS:
+            return False
+        added = referenced_objects(newest.pattern) - referenced_objects(older[0].pattern)
+        classes = (self._cluster.named[it].spec for it in added & self._cluster.named.keys())
+        return why.thing in added | {f"StorageClass {it.get('storageClassName')}" for it in classes}
+
+    def _of_scaled_to_zero(self, maker: KubernetesObject) -> list[OrchestratorFinding]:
+        """Return a finding if a workload without replicas leaves a Service without endpoints."""
+        idle = [it for it in self._routes.leading[maker.title] if self._routes.leads_nowhere(it)]
+        scalers = self._cluster.kinds["HorizontalPodAutoscaler"]
+        # An event-driven autoscaler such as KEDA starts the workload again when it is needed.
+        is_on_demand = any(
+            (it.spec.get("scaleTargetRef") or {}).get("name") == maker.metadata.name
+            and (it.metadata.owner_references or it.spec.get("minReplicas") == 0)
+            for it in scalers
+        )
+        if not idle or is_on_demand:
+            return []
+        since_ms = self._history.scaled_to_zero_ms.get(maker.title, 0)
+        kind, detail = OrchestratorFindingKind.NO_ENDPOINTS, "spec.replicas is 0"
+        if called := next(filter(self._routes.is_called, idle), None):
+            kind = OrchestratorFindingKind.SWITCHED_OFF
+            callers = self._routes.callers[called.metadata.name]
+            detail += f"; {callers[0].title if callers else 'an Ingress'} calls {called.title}"
+        return [OrchestratorFinding(kind, maker.title, since_ms, detail, serves=True)]
 
     def _lasting(self, maker: KubernetesObject, wanted: int | None) -> Sequence[Pod]:
         """Return a workload's pods, except those that have completed or were replaced."""
@@ -117,18 +170,31 @@ class _NamespaceDiagnoser:
         return max(parts, key=lambda it: (it.metadata.revision, it.made_ms), default=maker)
 
 
+def _finding(
+    maker: KubernetesObject, why: ObjectFault, at_ms: int, *, serves: bool, of_release: bool = False
+) -> OrchestratorFinding:
+    thing = why.thing if OBJECT_TITLE.fullmatch(why.thing) else maker.title
+    return OrchestratorFinding(why.kind, thing, at_ms, why.detail, serves, of_release)
+
+
 def _merged(told: Iterable[OrchestratorFinding]) -> tuple[OrchestratorFinding, ...]:
-    """Deduplicate findings, keeping the earliest time. Sort causes before symptoms, then by age."""
+    """Deduplicate findings, and sort causes before symptoms.
+
+    Of the failures of pods, the oldest comes first, because it may have caused the others. Of the
+    routing flaws, the newest comes first, because the workload has worked in spite of the others.
+    """
     found: dict[tuple[OrchestratorFindingKind, str], OrchestratorFinding] = {}
-    for it in sorted(told, key=lambda it: it.since_ms):
+    for it in sorted(told, key=lambda it: it.since_ms * (-1 if it.meaning.blocks_requests else 1)):
         found.setdefault((it.kind, it.thing), it)
     return tuple(sorted(found.values(), key=_rank)[:MAX_FINDINGS])
 
 
-def _rank(it: OrchestratorFinding) -> tuple[bool, bool, bool]:
+def _rank(it: OrchestratorFinding) -> tuple[bool, ...]:
     """Return a finding's sort key. Node problems come after the findings that may have caused them."""
     return (
         not it.meaning.keeps_from_work,
+        it.is_guess,
+        not it.meaning.blocks_requests,
         it.meaning.is_symptom,
         it.kind is OrchestratorFindingKind.NODE,
     )

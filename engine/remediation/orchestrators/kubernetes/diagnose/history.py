@@ -1,5 +1,10 @@
 """The times of changes that Kubernetes objects do not record themselves. No I/O."""
 
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
 
 MAX_DELETED_SERVICES = 256
@@ -21,6 +26,25 @@ class FindingHistory:
         """Since when each workload has been seen with too few working pods, by title."""
         self._running: set[str] = set()
         self._services: set[str] = set()
+        self._flaws: dict[tuple[str, ...], int] = {}
+
+    def with_first_times(
+        self, findings: Mapping[str, Sequence[OrchestratorFinding]]
+    ) -> dict[str, tuple[OrchestratorFinding, ...]]:
+        """Return each workload's findings, giving a lasting routing flaw the time that it first had.
+
+        Otherwise any later edit of the same object would make an old flaw look new.
+        """
+        before, self._flaws = self._flaws, {}
+
+        def dated(title: str, it: OrchestratorFinding) -> OrchestratorFinding:
+            if not it.meaning.blocks_requests:
+                return it
+            key = (title, it.kind, it.thing, it.detail)
+            self._flaws[key] = before.get(key, it.since_ms)
+            return replace(it, since_ms=self._flaws[key])
+
+        return {title: tuple(dated(title, it) for it in own) for title, own in findings.items()}
 
     def observe(self, cluster: NamespaceSnapshot) -> None:
         """Record how ``cluster`` differs from the previous snapshot."""

@@ -6,6 +6,7 @@ extracted, and only from known positions.
 
 import re
 from collections import Counter
+from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple
 
@@ -32,7 +33,7 @@ _OBJECT = (
 )
 _ABSENT = re.compile(
     rf"{_OBJECT}:?(?: was)? (?:not found|is being deleted|does not exist)"
-    rf"|\b[Nn]o {_OBJECT} was found|\b(?:get|fetch|find|looking up|found for) {_OBJECT}(?! all)"
+    rf"|\b[Nn]o {_OBJECT} was found|\b(?:get|fetch|find|looking up|found for) {_OBJECT}(?<! from)(?![a-z0-9-]| all)"
 )
 _KEY = re.compile(
     rf"couldn't find key ([\w.-]{{1,253}}) in (Secret|ConfigMap) (?:{LABEL}/)?{_NAME}"
@@ -42,6 +43,14 @@ _EXACT = {
     rf"(?i:exceeded|status unknown for) quota: {_NAME}": (
         OrchestratorFindingKind.QUOTA,
         "ResourceQuota",
+    ),
+    rf"failed quota: {_NAME}: must specify": (
+        OrchestratorFindingKind.NEEDS_LIMITS,
+        "ResourceQuota",
+    ),
+    rf"\bValidatingAdmissionPolicy '{_NAME}' with binding": (
+        OrchestratorFindingKind.REFUSED,
+        "ValidatingAdmissionPolicy",
     ),
     rf'exceed limits for (?:nodepool|provisioner):? "{_NAME}"': (
         OrchestratorFindingKind.QUOTA,
@@ -70,6 +79,8 @@ class ObjectFault(NamedTuple):
     thing: str = ""
     """The object's title, or empty for the workload that owns the affected pods."""
     detail: str = ""
+    since_ms: int = 0
+    """When the objects were changed in the faulty way. Only routing faults have it."""
 
 
 def parse_object_fault(message: str) -> ObjectFault | None:
@@ -116,6 +127,8 @@ class UnschedulableReason(Enum):
     PORT = r"free ports|HostPorts|NodePorts"
     ROOM = r"Insufficient|Too many pods|ExceedsFree|enough resource|(?i:max ?volume ?count)"
     TAINT = r"(?i)taint"
+    OTHER_PODS = r"anti-affinity|pod affinity|topology spread"
+    """The pod must be near other pods, or away from them."""
     WISH = ""
     """The node does not match the pod's selector or affinity."""
 
@@ -124,15 +137,29 @@ _NUMBER = re.compile(r"(?<![\w/-])(\d{1,6})(?![\w/])")
 _SHORT_OF = re.compile(r"Insufficient ([A-Za-z0-9./-]{1,63})")
 
 
-def count_unschedulable_reasons(message: str) -> Counter[UnschedulableReason]:
-    """Count the nodes that a scheduler message rules out, by reason."""
+class UnschedulableClause(NamedTuple):
+    """One clause of a scheduler's message, such as ``2 node(s) were unschedulable``."""
+
+    reason: UnschedulableReason
+    nodes: int
+    text: str
+
+
+def unschedulable_clauses(message: str) -> Iterator[UnschedulableClause]:
+    """Yield the clauses of a scheduler's message that rule out nodes."""
     text = message[:MAX_CHARACTERS].partition("preemption:")[0]
-    found: Counter[UnschedulableReason] = Counter()
     for part in re.split(r", (?![^{]*\})|available: |following predicates:+ |nodes ?: ", text):
         number = _NUMBER.search(part)
-        lack = next(it for it in UnschedulableReason if re.search(it.value, part))
-        if number or lack in (UnschedulableReason.VOLUME, UnschedulableReason.ROOM):
-            found[lack] += int(number[1]) if number else 1
+        reason = next(it for it in UnschedulableReason if re.search(it.value, part))
+        if number or reason in (UnschedulableReason.VOLUME, UnschedulableReason.ROOM):
+            yield UnschedulableClause(reason, int(number[1]) if number else 1, part)
+
+
+def count_unschedulable_reasons(message: str) -> Counter[UnschedulableReason]:
+    """Count the nodes that a scheduler message rules out, by reason."""
+    found: Counter[UnschedulableReason] = Counter()
+    for it in unschedulable_clauses(message):
+        found[it.reason] += it.nodes
     return found
 
 

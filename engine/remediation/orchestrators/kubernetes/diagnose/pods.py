@@ -22,6 +22,14 @@ from engine.remediation.orchestrators.kubernetes.diagnose.messages import (
     volumes_in,
 )
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesEvent
+from engine.remediation.orchestrators.kubernetes.diagnose.quotes import (
+    denied_request,
+    joined,
+    probe_reason,
+    pull_reason,
+    start_reason,
+    valid_name,
+)
 from engine.remediation.orchestrators.kubernetes.diagnose.scheduling import SchedulingDiagnoser
 from engine.remediation.orchestrators.kubernetes.state import (
     ContainerStatus,
@@ -131,10 +139,10 @@ class PodDiagnoser:
             yield from self._of_making(pod)
 
     def _hangs(self, pod: Pod) -> str:
-        """Return ``the probe times out`` if all of a pod's failed probes timed out, else ""."""
+        """Return which probe of a pod fails and how, or "" if no event reports that."""
         told = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
         is_silent = told and all(any(one in it for one in _TIMES_OUT) for it in told)
-        return "the probe times out" if is_silent else ""
+        return joined(probe_reason(told), "the probe times out" if is_silent else "")
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
         """Return a description of a container's unexpected exit, or None if there was no such exit.
@@ -149,18 +157,27 @@ class PodDiagnoser:
         return None if is_over else end
 
     def _of_end(self, pod: Pod, status: ContainerStatus, end: Terminated) -> ObjectFault:
+        own = next((it for it in pod.spec.containers if it.get("name") == status.name), {})
         ails = self._cluster.ails(pod.spec.node_name)
         if end.exit_code in _KILLED and ails in ("SystemOOM", "MemoryPressure"):
             return _node_finding(pod, ails)
         if end.reason == "OOMKilled":
-            return ObjectFault(OrchestratorFindingKind.OUT_OF_MEMORY)
+            limit = ((own.get("resources") or {}).get("limits") or {}).get("memory")
+            detail = f"OOMKilled; resources.limits.memory {valid_name(limit)}" if limit else ""
+            return ObjectFault(OrchestratorFindingKind.OUT_OF_MEMORY, "", detail)
         code = f"code {end.exit_code}"
         if end.reason in ("ContainerCannotRun", "StartError") or end.exit_code in _NO_PROGRAM:
-            return ObjectFault(OrchestratorFindingKind.CANNOT_START, "", code)
+            return ObjectFault(
+                OrchestratorFindingKind.CANNOT_START, "", joined(code, start_reason(end.message))
+            )
+        account = pod.spec.service_account_name or "default"
+        if not is_ready(pod) and (denied := denied_request(end.message, account)):
+            return ObjectFault(
+                OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account}", denied
+            )
         if is_ready(pod) and status.state.running and status.restart_count < 2:
             return ObjectFault(OrchestratorFindingKind.AILS_BESIDE, "", "exited once")
         # The kubelet emits only a few events about killing a container for a failed probe.
-        own = next((it for it in pod.spec.containers if it.get("name") == status.name), {})
         is_asked = end.exit_code in (0, 143) and ("livenessProbe" in own or "startupProbe" in own)
         ended_ms = unix_ms(end.finished_at or "")
         told = [
@@ -185,15 +202,18 @@ class PodDiagnoser:
         if message_matches(told, MessagePattern.MACHINE):
             return _node_finding(pod, "cannot create containers")
         if "Image" not in reason and reason != "RegistryUnavailable":
-            return self._named([told]) or ObjectFault(OrchestratorFindingKind.CANNOT_START)
+            return self._named([told]) or ObjectFault(
+                OrchestratorFindingKind.CANNOT_START,
+                "",
+                joined(valid_name(reason), start_reason(told)),
+            )
         said = [it.text for it in self._about(pod) if "ImagePullSecret" in (it.reason or "")]
         missing = self._named(said)
         if missing and not message_matches(told, MessagePattern.FOR_NOBODY):
             return missing
         images = (it.get("image") for it in pod.spec.containers if it.get("name") == status.name)
-        return ObjectFault(
-            OrchestratorFindingKind.NO_IMAGE, "", next((f"image {it}" for it in images if it), "")
-        )
+        image = next((f"image {it}" for it in images if it), "")
+        return ObjectFault(OrchestratorFindingKind.NO_IMAGE, "", joined(image, pull_reason(told)))
 
     def _of_making(self, pod: Pod) -> Iterator[ObjectFault]:
         """Yield why a pod's containers are not created yet. A missing object takes precedence."""
