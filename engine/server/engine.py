@@ -77,6 +77,7 @@ from engine.incidents.control_status import control_status
 from engine.incidents.message_trace import MessageTrace
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
+from engine.incidents.views.degraded_workloads import workload_warnings
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.traffic_impact import MeasuredTraffic
@@ -748,6 +749,9 @@ class Engine:
             )
             feelings.change_history = self._change_views.history(self._clock.unix_ms())
             warnings += self._change_views.warnings(feelings.change_history, self._clock.unix_ms())
+            warnings += workload_warnings(
+                self._council, self._window, self._projection.resources, self._clock.unix_ms()
+            )
             cleared = cleared_ids(self._council, self._window, self._clock.unix_ms())
             self._projection.warnings = warning_rows(warnings, cleared)
             situation = situation_of(

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from engine.checks import wording
+from engine.consensus.cluster.findings import explanation_for
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.lifecycle import ProcessLifecycleState
@@ -99,6 +100,9 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
+    meaning = explanation_for(cause.complaint) if phrase == FAULT_PHRASES[FaultKind.CRASH] else None
+    if meaning is not None and not (meaning.is_symptom or meaning.restart_may_mend):
+        phrase = "{} [is|was] unavailable"  # No container has exited.
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",

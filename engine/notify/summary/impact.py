@@ -231,10 +231,15 @@ class ImpactTracker:
         self._open: frozenset[str] = frozenset()
         self.failing: int | None = None
         """The current share of failed user requests in per mille, or None if not measured."""
+        self.probed: frozenset[str] = frozenset()
+        """The services that the probes of user-facing URLs request."""
 
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
         """Update the user impact of each of the given open incidents from a state snapshot."""
         self.failing = failing_now(state)
+        self.probed = frozenset(
+            it.callee for it in state.links.values() if it.caller == PROBE_CALLER
+        )
         open_ones = tuple(open_ones)
         if not self._open.issubset(open_ones):
             self.closed_ms = state.at_ms
