@@ -1,5 +1,6 @@
 # The settings file that `incident-commander connect --no-start` writes: --set-file settings=incident-commander.toml
-# It determines the monitored namespaces. The chart grants permission to restart only the workloads in it.
+# It determines the monitored namespaces. The chart grants permission to restart only the workloads in it,
+# and all workloads of the namespaces whose [[kubernetes]] table has mode = "policy".
 settings: ""
 
 image:

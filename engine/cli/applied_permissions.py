@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.config.loader import read_settings
+from engine.config.loader import EngineSettings, read_settings
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
@@ -17,10 +17,12 @@ def print_permission_cleanup(config: Path) -> None:
     These are the permissions that ``connect --print-permissions`` printed for the user to apply.
     """
     try:
-        resources = read_settings(config)[0].resources.values() if config.exists() else ()
+        settings = read_settings(config)[0] if config.exists() else EngineSettings()
     except Malformed:
         return  # Without readable settings the cluster is unknown.
-    lines = [*without_rights(it for it in resources if isinstance(it, Kubernetes))]
+    listed = [it for it in settings.resources.values() if isinstance(it, Kubernetes)]
+    watched = [it.binding(name) for it in settings.kubernetes for name in it.namespaces]
+    lines = [*without_rights([*listed, *watched])]
     if lines:
         print(
             f"if you applied the permissions from {COMMAND} connect --print-permissions, "

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
         DiscoveryResult,
     )
     from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+    from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
 
 __all__ = ["add_arguments", "add_discovery_arguments", "add_to_settings", "discovery_scope", "run"]
 
@@ -170,7 +171,7 @@ def run(args: argparse.Namespace) -> int:
     if args.rights:
         from engine.config.discovery.permissions import permissions_text
 
-        _print_lines(permissions_text(found.services, getpass.getuser()))
+        _print_lines(permissions_text(found.services, getpass.getuser(), _watched(args, found)))
         return 0
     if args.keep:
         # Imported late because it loads the whole engine, which is slower than everything else
@@ -212,6 +213,19 @@ def run(args: argparse.Namespace) -> int:
     from engine.cli.launch import launch_engine
 
     return launch_engine(args.file, args, again=again)
+
+
+def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":
+    """Return the watched namespaces of the settings file, or those that a new file would have."""
+    from engine.config.discovery.settings_text import namespaces_to_watch
+    from engine.config.loader import read_settings
+
+    if not args.file.exists():
+        return namespaces_to_watch(found.services, args.namespace)
+    try:
+        return read_settings(args.file)[0].kubernetes
+    except Malformed as error:
+        raise CommandError(f"{error}; or choose another settings file", exit_code=2) from None
 
 
 def _offer_accounts(args: argparse.Namespace, found: "ScanResult") -> None:
@@ -283,6 +297,7 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
     text = new_settings_text(
         *(_fleet_name(found.services), mode, port, found.services, found.calls, found.metrics),
         found.promise,
+        args.namespace,
     )
     validate_settings_text(text, args.file)
     if not args.keep and not questions.agreed(

@@ -20,7 +20,11 @@ from engine.cli.submit import (
 from engine.config.discovery.settings_text import with_alias
 from engine.config.loader import EngineSettings, read_settings, settings_of, with_bindings
 from engine.config.services import read_fleet, toml
-from engine.consensus.cluster.fleet_changes import differences, merge_remote_services
+from engine.consensus.cluster.fleet_changes import (
+    differences,
+    merge_discovered_services,
+    merge_remote_services,
+)
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
@@ -344,6 +348,8 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
         may = may.replace("* ", "") or "policy default"
         also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""
         yield f"  {spec.name:<{width}}  {spec.kind:<8}  {may}{also}"
+    if fleet.watch:
+        yield f"watched namespaces: {', '.join(it.namespace for it in fleet.watch)}"
 
 
 def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
@@ -366,6 +372,7 @@ async def _apply_settings(
 
     before = await fetch_config_status(asking)
     wanted = merge_remote_services(_with_previous_modes(wanted, before.fleet), before.fleet)
+    wanted = merge_discovered_services(wanted, before.fleet)
     changes = list(differences(before.fleet, wanted))
     former = settings_of(paths)
     if changes:

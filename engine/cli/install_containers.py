@@ -17,6 +17,7 @@ from engine.config.discovery.container_files import (
     compose_text,
     manifest_text,
 )
+from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
@@ -109,7 +110,8 @@ def install_in_cluster(
     bindings = (binding_of(it.resource) for it in services if it.resource)
     workloads = tuple(it for it in bindings if isinstance(it, Kubernetes))
     home = _engine_namespace(workloads, context)
-    cluster = KubernetesInstall(context.name, home, (), image, workloads)
+    watched = read_settings(config)[0].kubernetes
+    cluster = KubernetesInstall(context.name, home, (), image, workloads, watched)
     file = config.with_suffix(".kubernetes.yaml")
     text = manifest_text(cluster, toml_text(config), config.stem)
     claim = claim_text(home)

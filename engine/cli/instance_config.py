@@ -9,7 +9,11 @@ import platformdirs
 from engine.config.loader import read_settings, with_bindings
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_changes import differences, merge_remote_services
+from engine.consensus.cluster.fleet_changes import (
+    differences,
+    merge_discovered_services,
+    merge_remote_services,
+)
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import Rules, describe_policy_changes, read_rules
 from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
@@ -59,6 +63,7 @@ def pending_settings(paths: DataPaths, config: Path) -> PendingSettings:
         return PendingSettings()
     pinned = {it.name for it in now.fleet.service if it.bound}
     wanted = merge_remote_services(with_bindings(wanted, settings), now.fleet)
+    wanted = merge_discovered_services(wanted, now.fleet)
     changes = differences(
         _comparable_manifest(now.fleet, pinned), _comparable_manifest(wanted, pinned)
     )

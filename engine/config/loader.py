@@ -6,6 +6,7 @@ tokens are in 0600 files that it refers to.
 """
 
 import shutil
+from contextlib import suppress
 from math import isfinite
 from pathlib import Path
 from typing import Annotated, TypeVar
@@ -39,9 +40,15 @@ from engine.llm.settings import LlmConfig
 from engine.notify.settings import NotifyConfig
 from engine.remediation.orchestrators.command_safety import objection_to
 from engine.remediation.orchestrators.custom_parameters import ParameterizedBinding
+from engine.remediation.orchestrators.kubernetes.namespace_settings import (
+    KubernetesConfig,
+    watched_namespaces,
+    workload_path,
+)
 from engine.remediation.resources.bindings import (
     Binding,
     CommandBinding,
+    Kubernetes,
     fields_of,
     on_this_machine,
 )
@@ -335,6 +342,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What the response to each service's health check must contain."""
     action: Annotated[tuple[UserAction, ...], msgspec.Meta(max_length=MAX_COMMANDS)] = ()
     """Your own fixes: commands that run for a finding or an alert."""
+    kubernetes: Annotated[tuple[KubernetesConfig, ...], msgspec.Meta(max_length=16)] = ()
+    """The Kubernetes namespaces whose new workloads are monitored automatically."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""
@@ -343,6 +352,9 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 raise ValueError(f'environment: {name!r} is not a name. Use one like "production"')
         for service, url in self.health.items():
             _check_url(f"health of {service!r}", url)
+        watched = [(it.context, name) for it in self.kubernetes for name in it.namespaces]
+        if twice := [it for it in watched if watched.count(it) > 1]:
+            raise ValueError(f"kubernetes: namespace {twice[0][1]!r} is listed twice; remove one")
 
 
 def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
@@ -586,10 +598,11 @@ def binding_digests(settings: EngineSettings | None) -> dict[str, str]:
     The hash covers the entry's commands too.
     """
     found = settings.resources if settings is not None else {}
-    return {name: _digest_of_binding(binding) for name, binding in found.items()}
+    return {name: binding_digest(binding) for name, binding in found.items()}
 
 
-def _digest_of_binding(binding: Binding) -> str:
+def binding_digest(binding: Binding) -> str:
+    """Return the hash of one ``[resources]`` entry."""
     # Omit empty fields, so that a field added in a later release does not change the digest.
     fields = {key: value for key, value in fields_of(binding).items() if value}
     return digest_of("bound", encode(fields)).hex()[:32]
@@ -612,14 +625,50 @@ def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
 
     After that, only an operator's command can change how a service is controlled.
     """
-    bound = binding_digests(settings)
+    bound, watched = binding_digests(settings), _watched_workloads(settings)
     services = tuple(
         msgspec.structs.replace(
-            spec, bound=bound.get(spec.name, ""), commands=triggers_of(settings.action, spec.name)
+            spec,
+            bound=bound.get(spec.name, ""),
+            commands=triggers_of(settings.action, spec.name),
+            workload=watched.get(spec.name, ""),
         )
         for spec in manifest.service
     )
-    return msgspec.structs.replace(manifest, service=services)
+    watch = watched_namespaces(settings.kubernetes)
+    return msgspec.structs.replace(manifest, service=services, watch=watch)
+
+
+def _watched_workloads(settings: EngineSettings) -> dict[str, str]:
+    """Return the workload of each listed service that runs in a watched namespace."""
+    return {
+        name: workload_path(binding)
+        for name, binding in settings.resources.items()
+        if isinstance(binding, Kubernetes) and any(it.covers(binding) for it in settings.kubernetes)
+    }
+
+
+def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> EngineSettings:
+    """Return ``settings`` with resources for the discovered workloads, and none for deleted ones.
+
+    A discovered workload gets a resource only if ``[[kubernetes]]`` covers it, in the same cluster
+    as when it was discovered.
+    """
+    if not settings.kubernetes or not fleet.watch:
+        return settings
+    gone = _watched_workloads(settings).keys() - {it.name for it in fleet.service}
+    resources = {name: it for name, it in settings.resources.items() if name not in gone}
+    for spec in fleet.service:
+        if not spec.workload or spec.place or spec.name in resources:
+            continue
+        namespace, _, rest = spec.workload.partition("/")
+        for config in (it for it in settings.kubernetes if namespace in it.namespaces):
+            with suppress(ValueError):
+                binding = config.binding(namespace, *rest.split("/", 1))
+                if binding_digest(binding) == spec.bound:
+                    resources[spec.name] = binding
+    health = {name: url for name, url in settings.health.items() if name not in gone}
+    return msgspec.structs.replace(settings, resources=resources, health=health)
 
 
 def manifest_of(paths: DataPaths) -> Manifest:
@@ -647,8 +696,10 @@ def demo_settings_of(paths: DataPaths) -> EngineSettings | None:
     return _parse(file)[0] if file.exists() else None
 
 
-def settings_of(paths: DataPaths) -> EngineSettings | None:
+def settings_of(paths: DataPaths, fleet: Manifest | None = None) -> EngineSettings | None:
     """Read the settings in the data directory. Return None for the demo (see ``demo_settings_of``).
+
+    If the ``fleet`` that is in effect is given, the settings include its discovered workloads.
 
     Raises:
         Malformed: The file is invalid.
@@ -657,4 +708,5 @@ def settings_of(paths: DataPaths) -> EngineSettings | None:
         return None
     settings, manifest, _ = _parse(paths.settings)
     # Prefer the inline fleet, because the fleet may have changed since bootstrap.
-    return _with_known_names(settings, manifest or read_manifest(paths.manifest))
+    settings = _with_known_names(settings, manifest or read_manifest(paths.manifest))
+    return settings if fleet is None else with_discovered_workloads(settings, fleet)

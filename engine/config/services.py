@@ -241,7 +241,7 @@ def manifest_text(manifest: Manifest) -> str:
         {key: it for key, it in found.items() if not isinstance(it, dict | list | tuple)}
     )
     lines += ["", "[objective]", *_pairs(found["objective"])]
-    for table in ("service", "call"):
+    for table in ("service", "call", "watch"):
         for row in found.get(table, ()):
             lines += ["", f"[[{table}]]", *_pairs(row)]
     return "\n".join([*lines, ""])

@@ -37,7 +37,7 @@ def recorded_resources(ledger: Path, fleet: Manifest) -> Mapping[str, Binding]:
     A binding that was edited later would show a command that never ran.
     """
     try:
-        settings = settings_of(DataPaths(data_dir_of_ledger(ledger)))
+        settings = settings_of(DataPaths(data_dir_of_ledger(ledger)), fleet)
     except (Malformed, OSError):
         return NO_BINDINGS
     if settings is None:

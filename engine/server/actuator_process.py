@@ -17,6 +17,7 @@ from engine.consensus.cluster.bootstrap import (
     wait_for_genesis,
     wait_s,
 )
+from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
@@ -34,6 +35,7 @@ from engine.server.change_delivery import ChangeSender
 from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
+from engine.server.workload_discovery import WorkloadDiscovery
 
 MAX_QUEUED_REQUESTS = 64
 """Further requests are dropped. Agents resend a request until its outcome is reported."""
@@ -86,21 +88,25 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
     _, *known = read_epoch_configs(paths.charters, genesis, verifier)
     evidence, changes = EvidenceRecorder(paths.actuator, clock), ChangeSender()
+    discovery = WorkloadDiscovery()
     while True:
+        fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
+        ordered = DeferredReporter()
         async with (
-            open_executor(paths, clock, evidence, changes) as executor,
+            open_executor(paths, clock, evidence, changes, fleet) as executor,
+            discovery.running(settings_of(paths), fleet, ordered.submit),
             serve_diagnostic_socket(paths, evidence) if abroad is None else nullcontext(),
         ):
             with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
-                ordered = DeferredReporter()
                 actuator = Actuator(
                     genesis, rules, manifest, verifier, journal, executor, ordered, clock
                 )
                 actuator.before_action = evidence.before_action
-                actuator.bound = binding_digests(settings_of(paths))
+                actuator.bound = binding_digests(settings_of(paths, fleet))
                 for charter in known:
                     actuator.begin(charter)
                 actuator.another_fleet.clear()
+                discovery.is_outdated = actuator.another_fleet.is_set
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
                 async with _freeze_listener(paths, abroad, actuator, signer):

@@ -151,6 +151,8 @@ def _binding_of(paths: DataPaths, namespace: str) -> "Kubernetes":
     settings = settings_of(paths)
     resources = settings.resources.values() if settings is not None else ()
     found = {(it.context, it.namespace): it for it in resources if isinstance(it, Kubernetes)}
+    for config in settings.kubernetes if settings is not None else ():
+        found = {(config.context, it): config.binding(it) for it in config.namespaces} | found
     if not found:
         raise QueryFailed("no monitored service runs in Kubernetes")
     has_clusters = len({context for context, _ in found}) > 1

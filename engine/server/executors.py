@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, closing
 from typing import TYPE_CHECKING, Protocol
 
 from engine.config.loader import EngineSettings, demo_settings_of, settings_of
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.paths import DataPaths
@@ -127,15 +128,17 @@ async def open_executor(
     clock: Clock,
     evidence: EvidenceRecorder | None = None,
     changes: ChangeSender | None = None,
+    fleet: Manifest | None = None,
 ) -> AsyncGenerator[Executor]:
     """Open the executor that carries out fixes on the services in the instance's settings.
 
     While it is open, the direct checks run, changes are recorded, and the state of local services is served on the status socket.
+    The discovered workloads of ``fleet`` are included.
 
     Raises:
         Malformed: The settings or the stored state of this machine cannot be read.
     """
-    if (settings := settings_of(paths)) is not None:
+    if (settings := settings_of(paths, fleet)) is not None:
         async with _open_general(paths, settings, clock, evidence, changes) as general:
             yield general
         return

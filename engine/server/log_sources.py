@@ -15,6 +15,7 @@ from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.registry import logs_module
 from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.server.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
@@ -94,9 +95,16 @@ class LogSources:
                 chosen = partial(speaks, service) if speaks is not None else None
                 name, argv = logs_module(binding).follow(binding, chosen)
                 _, any_instance = logs_module(binding).follow(binding, None)
+                if isinstance(binding, Kubernetes) and name in self.behind_rights:
+                    name += f" ({service})"  # Another namespace has a workload of this name.
                 self._ask(name, service, argv, shown=any_instance)
                 if isinstance(binding, (Docker, Compose)):
                     self.openers[name] = self._docker.opener(binding, argv)
+                elif isinstance(binding, Kubernetes) and chosen is not None:
+                    # Import lazily: only the actuator needs an HTTP client for a cluster.
+                    from engine.remediation.orchestrators.kubernetes.watch import pod_logs
+
+                    self.openers[name] = pod_logs.pod_log_opener(binding, chosen)
         for user, units in self._units.items():
             self._follow_units(units, user=user)
 

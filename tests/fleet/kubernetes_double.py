@@ -37,6 +37,7 @@ KINDS = {
     "replicationcontrollers": ("v1", "ReplicationController"),
     "jobs": ("batch/v1", "Job"),
     "cronjobs": ("batch/v1", "CronJob"),
+    "rollouts": ("argoproj.io/v1alpha1", "Rollout"),
 }
 WHOLE = {
     "nodes": "Node",
@@ -86,6 +87,15 @@ class Cluster:
         """Code, reason and message with which every request is rejected, or None."""
         self.forgets_pages = False
         """Whether lists are paginated and the token for the second page has expired."""
+        self.forbidden: set[tuple[str, str]] = set()
+        """The verbs (list or watch) that are refused, each with its kind."""
+        self.has_argo = False
+        """Whether the Rollout kind is installed."""
+        self.logs: dict[str, bytes] = {}
+        """The log of each pod."""
+        self._oldest = 0
+        """The oldest resource version from which a watch can start."""
+        self._outages = 0
         self._events: list[tuple[str, str, Thing]] = []
         self._numbers = itertools.count(1)
 
@@ -133,6 +143,27 @@ class Cluster:
         metadata = {"name": name, "creationTimestamp": LONG_AGO, "managedFields": by}
         with self.changed:
             self._put(kind, {"metadata": metadata, **fields})
+
+    def delete(self, kind: str, name: str) -> None:
+        """Delete one object."""
+        with self.changed:
+            thing = self.things[kind].pop(name)
+            thing["metadata"]["resourceVersion"] = str(len(self._events) + 1)
+            self._tell("DELETED", kind, thing)
+
+    def end_watches(self, *, compact: bool = False) -> None:
+        """Close all watches. With ``compact``, also forget the changes so far, as etcd does."""
+        with self.changed:
+            self._outages += 1
+            self._oldest = len(self._events) if compact else self._oldest
+            self.changed.notify_all()
+
+    def bookmark(self, kind: str) -> str:
+        """Send the newest resource version to the watches of ``kind``, and return it."""
+        with self.changed:
+            version = str(len(self._events) + 1)
+            self._tell("BOOKMARK", kind, {"metadata": {"name": "", "resourceVersion": version}})
+        return version
 
     def set(self, name: str, **spec: object) -> None:
         """Change the Deployment's ``spec``, as ``kubectl scale`` and ``rollout pause`` do."""
@@ -296,9 +327,15 @@ class Cluster:
 
     def events(self, kind: str, since: int, name: str = "") -> Iterator[Thing]:
         """Yield watch events until none has occurred for a while."""
+        if since < self._oldest:
+            yield {"type": "ERROR", "object": {"code": 410, "message": "too old resource version"}}
+            return
+        outages = self._outages
         while True:
             with self.changed:
-                if since >= len(self._events) and not self.changed.wait(20.0):
+                if since >= len(self._events) and outages == self._outages:
+                    self.changed.wait(20.0)
+                if since >= len(self._events) or outages != self._outages:
                     return
                 new, since = self._events[since:], len(self._events)
             for event, of, thing in new:
@@ -457,12 +494,19 @@ class _Api(BaseHTTPRequestHandler):
             return self._fail(*self.cluster.refusal)
         if url.path in DISCOVERY:
             return self._say(DISCOVERY[url.path])
+        if url.path == "/apis/argoproj.io/v1alpha1" and self.cluster.has_argo:
+            return self._say({"kind": "APIResourceList", "resources": _resources("rollouts")})
         if (whole := url.path.rpartition("/")[2]) in WHOLE:
             told = f'{whole} is forbidden: User "nobody" cannot list resource "{whole}" in API group "" at the cluster scope'
             return self._fail(403, "Forbidden", told)
         kind, name = self._meant(url.path)
         if kind not in KINDS:
             return self._fail(404, "NotFound", f"{url.path} is not here")
+        verb = "watch" if "watch" in query else "list"
+        if (verb, kind) in self.cluster.forbidden:
+            return self._fail(403, "Forbidden", f'forbidden: cannot {verb} resource "{kind}"')
+        if url.path.endswith("/log"):
+            return self._send(self.cluster.logs.get(name, b""))
         _, _, named = query.get("fieldSelector", "").partition("metadata.name=")
         if query.get("watch") in {"1", "true"}:
             return self._watch(kind, int(query.get("resourceVersion") or 0), named)
@@ -516,7 +560,9 @@ class _Api(BaseHTTPRequestHandler):
         self._say({**said, "code": code, "reason": reason, "message": message}, code)
 
     def _say(self, thing: Thing, code: int = 200) -> None:
-        body = json.dumps(thing).encode()
+        self._send(json.dumps(thing).encode(), code)
+
+    def _send(self, body: bytes, code: int = 200) -> None:
         self.send_response(code)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
@@ -529,6 +575,7 @@ class _Api(BaseHTTPRequestHandler):
 
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
+    request_queue_size = 128
 
     def handle_error(self, *_: object) -> None:
         """Ignore clients that disconnect during a watch."""

@@ -32,6 +32,7 @@
 {{- end -}}
 {{- $contexts := list -}}
 {{- range include "incident-commander.bound" . | fromJsonArray }}{{ $contexts = append $contexts (.context | default "") }}{{ end -}}
+{{- range .kubernetes }}{{ $contexts = append $contexts (.context | default "") }}{{ end -}}
 {{- if gt (len (uniq $contexts)) 1 -}}
 {{-   fail (printf "settings: the services are in several clusters (%s); install one release per cluster, each with its own settings file" (uniq $contexts | sortAlpha | join ", ")) -}}
 {{- end -}}
@@ -46,7 +47,7 @@
 {{- toJson $bound -}}
 {{- end -}}
 
-{{/* The names of all workloads that the settings bind, by namespace and kind. */}}
+{{/* The names of all workloads that the settings bind, by namespace and kind. A watched namespace may have none. */}}
 {{- define "incident-commander.workloads" -}}
 {{- $places := dict -}}
 {{- range include "incident-commander.settings" . | fromToml | include "incident-commander.bound" | fromJsonArray -}}
@@ -55,5 +56,17 @@
 {{-   $names := append (get $kinds $kind | default list) .deployment | uniq | sortAlpha -}}
 {{-   $_ := set $places .namespace (set $kinds $kind $names) -}}
 {{- end -}}
+{{- range (include "incident-commander.settings" . | fromToml).kubernetes -}}
+{{-   range .namespaces }}{{ $_ := set $places . (get $places . | default dict) }}{{ end -}}
+{{- end -}}
 {{- toJson $places -}}
+{{- end -}}
+
+{{/* The watched namespaces whose new workloads follow the policy, so that any workload in them may be changed. */}}
+{{- define "incident-commander.wholeNamespaces" -}}
+{{- $names := list -}}
+{{- range (include "incident-commander.settings" . | fromToml).kubernetes -}}
+{{-   if eq (.mode | default "") "policy" }}{{ $names = concat $names .namespaces }}{{ end -}}
+{{- end -}}
+{{- toJson $names -}}
 {{- end -}}

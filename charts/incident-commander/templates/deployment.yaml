@@ -14,7 +14,7 @@ data:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: { name: {{ $name }}, namespace: {{ .Release.Namespace }} }
+metadata: { name: {{ $name }}, namespace: {{ .Release.Namespace }}, labels: { incident-commander/ignore: "true" } }
 spec:
   replicas: 1
   strategy: { type: Recreate }         # two engines would share one ledger

@@ -8,6 +8,10 @@ import msgspec
 
 from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.namespace_settings import (
+    IGNORE_LABEL,
+    KubernetesConfig,
+)
 from engine.remediation.orchestrators.kubernetes.rights import role, role_for
 
 __all__ = [
@@ -46,6 +50,8 @@ class KubernetesInstall(msgspec.Struct, frozen=True):
     image: str
     workloads: tuple[Kubernetes, ...] = ()
     """Workloads of any kind in any namespace. If empty, ``deployments`` in ``namespace`` is used."""
+    watched: tuple[KubernetesConfig, ...] = ()
+    """The namespaces whose new workloads are monitored."""
 
 
 def compose_text(
@@ -127,7 +133,7 @@ data:
 ---
 apiVersion: apps/v1
 kind: Deployment
-{head}
+metadata: {{ name: {PROJECT}, namespace: {json.dumps(cluster.namespace)}, labels: {{ {IGNORE_LABEL}: "true" }} }}
 spec:
   replicas: 1
   strategy: {{ type: Recreate }}       # two engines would share one ledger
@@ -201,7 +207,7 @@ def _roles(cluster: KubernetesInstall) -> str:
     """Return one role per namespace, each bound to the engine's service account."""
     if not cluster.workloads:
         return role(cluster.namespace, cluster.deployments)
-    return role_for(cluster.workloads, cluster.namespace)
+    return role_for(cluster.workloads, cluster.namespace, cluster.watched)
 
 
 def claim_text(namespace: str) -> str:

@@ -1,12 +1,13 @@
 """Generation and editing of the settings file that ``connect`` writes. No I/O."""
 
+import re
 from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 
 import tomlkit
 from tomlkit.items import Table
 
 from engine._compat.settings import standard_names
-from engine.config.discovery.capabilities import supported_actions
+from engine.config.discovery.capabilities import binding_of, supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
 from engine.core.codec import Malformed
@@ -20,10 +21,16 @@ from engine.remediation.orchestrators.discovered import (
     kind_of,
     service_kind,
 )
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.namespace_settings import (
+    MAX_NAMESPACES,
+    KubernetesConfig,
+)
 
 __all__ = [
     "free_ports",
     "is_last_requested_mode",
+    "namespaces_to_watch",
     "new_settings_text",
     "node_settings_text",
     "probe_table_text",
@@ -56,6 +63,7 @@ _RELEASED_MODES = {
     "auto": "it repairs alone",
 }
 """The descriptions that older releases wrote. Existing files record their mode in these words."""
+_NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _RISKS = ("low", "medium", "high")
 FIRST_PORT = 4_318
 """The default OTLP/HTTP port."""
@@ -77,8 +85,12 @@ def new_settings_text(
     calls: Sequence[DiscoveredCall],
     metrics: Metrics,
     promise: DiscoveredEntryPoint | None = None,
+    namespaces: Sequence[str] = (),
 ) -> str:
-    """Return the text of a new settings file."""
+    """Return the text of a new settings file.
+
+    The namespaces of the Kubernetes services are watched, and ``namespaces`` too.
+    """
     parts = [
         f"{_HEAD}name = {toml(name)}\n{_TRUST}",
         _automation(mode),
@@ -92,7 +104,35 @@ def new_settings_text(
         parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
     if metrics.label:
         parts.append(_prometheus(metrics))
+    parts += map(_kubernetes, namespaces_to_watch(services, namespaces))
     return "\n\n".join([*parts, services_text(services, calls)])
+
+
+def namespaces_to_watch(
+    services: Iterable[DiscoveredService], more: Sequence[str] = ()
+) -> list[KubernetesConfig]:
+    """Return the ``[[kubernetes]]`` settings for the namespaces of ``services``, and for ``more``."""
+    found: dict[str, dict[str, None]] = {}
+    for it in services:
+        if isinstance(binding := binding_of(it.resource) if it.resource else None, Kubernetes):
+            found.setdefault(binding.context, {})[binding.namespace] = None
+    asked = [it for it in more if _NAMESPACE.fullmatch(it)]
+    return [
+        KubernetesConfig(context, tuple(dict.fromkeys([*names, *asked]))[:MAX_NAMESPACES])
+        for context, names in found.items()
+    ]
+
+
+def _kubernetes(config: KubernetesConfig) -> str:
+    return (
+        "[[kubernetes]]          # new workloads in these namespaces are monitored, and deleted "
+        "ones are dropped\n"
+        f"context = {toml(config.context)}\n"
+        f"namespaces = {toml(config.namespaces)}\n"
+        'exclude = []            # label selectors, such as "tier=test"\n'
+        'mode = "observe"        # fixes for a new workload are only reported; "policy" applies '
+        "[automation]"
+    )
 
 
 def node_settings_text(
@@ -245,7 +285,8 @@ def _service(
         is_plain = service.log_format == "plain"
         log = service.log if is_plain else {"path": service.log, "format": service.log_format}
         yield f"log = {toml(log)}"
-    if supported_actions(service.resource) or (service.job and service.resource):
+    is_monitored_only = service.job or service.resource.get("type") == "kubernetes"
+    if supported_actions(service.resource) or (is_monitored_only and service.resource):
         names = standard_names("settings")["service", "resource"]
         resource = {
             key if key in old_names else names.get(key, key): value

@@ -17,13 +17,16 @@ from engine.consensus.cluster.catalogues import Catalogue, genesis_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
+from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_workloads
 from engine.core.types import (
+    AddedWorkload,
     AuthorId,
     ClientScope,
     EnrolledRole,
     OperatorRole,
     Policy,
     RemediationPlan,
+    RemovedWorkload,
 )
 
 _RANK = {duty: place for place, duty in enumerate(OperatorRole)}
@@ -83,6 +86,21 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """The public keys of the operators' devices, by device name. Requires format 4.3 or later."""
     clients: dict[AuthorId, ApiClient] = {}
     """The API clients by name. Requires format 4.3 or later."""
+    added_workloads: tuple[AddedWorkload, ...] = ()
+    """The workloads that were discovered since the last fleet change. Requires format 4.4 or later."""
+    removed_workloads: tuple[RemovedWorkload, ...] = ()
+    """The services whose workloads were deleted since then. Requires format 4.4 or later."""
+
+    @property
+    def workloads(self) -> WorkloadAmendments:
+        """The workloads that were added and removed since the last fleet change."""
+        return WorkloadAmendments(self.added_workloads, self.removed_workloads)
+
+    def with_fleet(self, fleet: Manifest) -> "Amendments":
+        """Return these amendments with a whole new manifest, which supersedes what was discovered."""
+        return msgspec.structs.replace(
+            self, fleet=fleet, joined=(), added_workloads=(), removed_workloads=()
+        )
 
     @property
     def device_owners(self) -> dict[AuthorId, AuthorId]:
@@ -110,7 +128,7 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
     def fleet_in(self, founding: Manifest) -> Manifest:
         """Return the fleet manifest that is in effect, given the cluster's initial manifest."""
-        return _with_services(self.fleet or founding, self.joined)
+        return with_workloads(_with_services(self.fleet or founding, self.joined), self.workloads)
 
 
 class EffectivePolicy(NamedTuple):

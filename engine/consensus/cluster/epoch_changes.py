@@ -33,6 +33,7 @@ from engine.consensus.cluster.next_epoch import (
     sighted_service_spec,
 )
 from engine.consensus.cluster.policy import decode_rules
+from engine.consensus.cluster.watched_workloads import MAX_REPORTS, objection_to_report
 from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
 from engine.core.signing import Domain
@@ -59,6 +60,7 @@ from engine.core.types import (
     RoleGranted,
     RunCommand,
     ServiceDiscovered,
+    WorkloadsChanged,
 )
 
 __all__ = [
@@ -153,14 +155,15 @@ class EpochChanges(PendingEpoch):
             return (
                 f"{MAX_JOINS} nodes already wait for the next epoch" if joins >= MAX_JOINS else ""
             )
-        if isinstance(change, ServiceDiscovered | InvitationExpired) or self._is_about_device(
-            change
-        ):
+        if isinstance(change, ServiceDiscovered | InvitationExpired) or self._has_own_limit(change):
             return ""
-        # Any operator can enrol devices, which must not delay an admin's revocation.
-        if sum(not self._is_about_device(it) for it in self.orders) - joins >= MAX_CHANGES:
+        if sum(not self._has_own_limit(it) for it in self.orders) - joins >= MAX_CHANGES:
             return f"{MAX_CHANGES} changes already wait for the next epoch"
         return ""
+
+    def _has_own_limit(self, change: OperatorChange) -> bool:
+        """Check whether ``change`` needs no admin, so that it must not delay an admin's revocation."""
+        return isinstance(change, WorkloadsChanged) or self._is_about_device(change)
 
     @property
     def _too_new(self) -> str:
@@ -173,6 +176,8 @@ class EpochChanges(PendingEpoch):
         now = self.constitution
         if isinstance(change, ServiceDiscovered | InvitationExpired):
             return author in now.agent_keys()
+        if isinstance(change, WorkloadsChanged):
+            return author == ACTUATOR
         if isinstance(change, InvitationAccepted):
             return author == change.name and author in amendments_of(now).invitations
         if isinstance(change, NodeJoined):
@@ -227,6 +232,8 @@ class EpochChanges(PendingEpoch):
                     return self._objection_to_move(change)
                 case InvitationExpired():
                     return self._objection_to_expiry(author, change)
+                case WorkloadsChanged():
+                    return self._objection_to_workloads(change)
         except Malformed as error:
             return str(error)
 
@@ -257,7 +264,7 @@ class EpochChanges(PendingEpoch):
 
     def _objection_to_fleet(self, change: FleetReplaced) -> str:
         fleet = decode_fleet(change.fleet)
-        if fleet.format > self.catalogue.fold or self._has_unknown_commands(fleet):
+        if fleet.format > self.catalogue.fold or self._has_newer_fields(fleet):
             return self._too_new
         return (
             "this list of services is already in effect or pending"
@@ -317,10 +324,19 @@ class EpochChanges(PendingEpoch):
         due = self.ordered_so_far
         if due.fleet is None:
             self._require_founding(decode_edits(change.edits).fleet)
-        return self._too_new if self._has_unknown_commands(fleet_after(change, due)) else ""
+        return self._too_new if self._has_newer_fields(fleet_after(change, due)) else ""
 
-    def _has_unknown_commands(self, fleet: Manifest) -> bool:
-        """Check whether ``fleet`` has user-defined actions, although the ledger's format has none."""
+    def _objection_to_workloads(self, change: WorkloadsChanged) -> str:
+        if change in self.ordered:
+            return "this report already waits for the next epoch"
+        if sum(isinstance(it, WorkloadsChanged) for it in self.ordered) >= MAX_REPORTS:
+            return f"{MAX_REPORTS} reports of workloads already wait for the next epoch"
+        return objection_to_report(change, self.ordered_so_far.workloads)
+
+    def _has_newer_fields(self, fleet: Manifest) -> bool:
+        """Check whether ``fleet`` has actions or watched namespaces that the ledger's format lacks."""
+        if fleet.has_workloads and not self.catalogue.allows(WorkloadsChanged):
+            return True
         return not self.catalogue.allows(RunCommand) and any(it.commands for it in fleet.service)
 
     def _require_founding(self, fleet: bytes) -> None:
@@ -395,7 +411,9 @@ class EpochChanges(PendingEpoch):
             return NAME_IN_USE
         if len(due.posts) >= MAX_POSTS:
             return f"the limit of {MAX_POSTS} nodes is reached; remove one first"
-        fleet_after_join(change, self.ordered_so_far)
+        joined = fleet_after_join(change, self.ordered_so_far)
+        if joined.has_workloads and not self.catalogue.allows(WorkloadsChanged):
+            return self._too_new
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def revokes_own_device(self, author: AuthorId, operation: object) -> bool:

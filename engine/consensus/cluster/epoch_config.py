@@ -19,6 +19,7 @@ from engine.consensus.cluster.effective_policy import Amendments, EffectivePolic
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules, describe_policy_changes
 from engine.consensus.cluster.quorum import SHORT_PERIOD, checkpoint_period_of
+from engine.consensus.cluster.watched_workloads import describe_workloads
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Domain, Signer
 from engine.core.types import AgentId, AuthorId, Digest
@@ -164,6 +165,8 @@ def _describe_amendments(old: Amendments, new: Amendments) -> Sequence[str]:
     known = {spec.name for spec in old.joined}
     joined = [str(spec.name) for spec in new.joined if spec.name not in known]
     words += [f"{', '.join(joined)} added to the fleet"] if joined else []
+    if new.fleet == old.fleet:
+        words += describe_workloads(old.workloads, new.workloads)
     if new.catalogue != old.catalogue and new.catalogue is not None:
         words.append(f"upgraded to format {new.catalogue.label}")
     return words

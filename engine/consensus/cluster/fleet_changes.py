@@ -6,7 +6,13 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 
-__all__ = ["differences", "merge_remote_services", "remove_node_services", "with_node_actions"]
+__all__ = [
+    "differences",
+    "merge_discovered_services",
+    "merge_remote_services",
+    "remove_node_services",
+    "with_node_actions",
+]
 
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
@@ -36,6 +42,37 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
         )
     if before.objective != after.objective:
         yield "changed SLO"
+    if before.watch != after.watch:
+        names = ", ".join(it.namespace for it in after.watch) or "none"
+        yield f"changed the watched namespaces or their settings; now watched: {names}"
+
+
+def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
+    """Return the manifest from the settings, plus the old manifest's workloads in watched namespaces.
+
+    These keep their modes and calls. The actuator removes those that the new selectors exclude.
+    """
+    namespaces = {it.namespace for it in wanted.watch}
+    names = {str(it.name) for it in wanted.service}
+    listed = {it.workload for it in wanted.service}
+    more = tuple(
+        it
+        for it in before.service
+        if it.workload.partition("/")[0] in namespaces
+        and it.name not in names
+        and it.workload not in listed
+    )
+    kept = {str(it.name) for it in more}
+    calls = tuple(
+        it
+        for it in before.call
+        if kept & {it.caller, it.callee}
+        and {it.caller, it.callee} <= names | kept
+        and it not in wanted.call
+    )
+    return msgspec.structs.replace(
+        wanted, service=(*wanted.service, *more), call=(*wanted.call, *calls)
+    )
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:

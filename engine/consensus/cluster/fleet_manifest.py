@@ -93,6 +93,8 @@ class ServiceSpec(ManifestSection, frozen=True):
     """The node where the service runs. Empty for the engine's own node."""
     commands: Annotated[tuple[CommandTrigger, ...], msgspec.Meta(max_length=MAX_COMMANDS)] = ()
     """The triggers and hashes of the service's ``[[action]]`` settings. They are set automatically."""
+    workload: str = ""
+    """The service's workload, such as ``shop/Deployment/orders``, if its namespace is watched. It is set automatically."""
 
     def __hash__(self) -> int:
         """Return a hash that omits the unhashable dict field ``may``, so that manifests can be cache keys."""
@@ -150,6 +152,17 @@ class Permit(ManifestSection, frozen=True):
     """When the permit expires, in Unix milliseconds."""
 
 
+class WatchedNamespace(ManifestSection, frozen=True):
+    """A Kubernetes namespace whose workloads join and leave the fleet without an operator's command."""
+
+    namespace: Annotated[str, msgspec.Meta(max_length=63)]
+    """The name of the namespace."""
+    bound: Annotated[str, msgspec.Meta(max_length=32)]
+    """A hash of the cluster and the selectors in the ``[[kubernetes]]`` settings."""
+    follows_policy: bool = False
+    """Whether the policy applies to a new workload. Otherwise it starts in observe mode."""
+
+
 class Manifest(ManifestSection, frozen=True):
     """The definition of a fleet: its services, call graph and SLOs."""
 
@@ -173,6 +186,13 @@ class Manifest(ManifestSection, frozen=True):
     """Additional SLOs besides the main one."""
     permit: tuple[Permit, ...] = ()
     """The actions that a node may run while it is partitioned from the swarm."""
+    watch: tuple[WatchedNamespace, ...] = ()
+    """The namespaces of the ``[[kubernetes]]`` settings. They are set automatically."""
+
+    @property
+    def has_workloads(self) -> bool:
+        """Whether the manifest refers to watched namespaces, which needs ledger format 4.4."""
+        return bool(self.watch) or any(it.workload for it in self.service)
 
     @property
     def promises(self) -> tuple[Objective, ...]:
@@ -182,6 +202,8 @@ class Manifest(ManifestSection, frozen=True):
     @property
     def format(self) -> int:
         """The oldest format version that can represent this manifest."""
+        if self.has_workloads:
+            return 4
         if self.promise or self.permit or self.objective.service:
             return 3
         if any(it.job or it.place for it in self.service):
@@ -253,7 +275,7 @@ def _fits_first_format(manifest: Manifest) -> bool:
     """Check whether the manifest uses only the fields of the first release."""
     if manifest.earns_trust or manifest.promise or manifest.permit or manifest.objective.service:
         return False
-    if any(it.job or it.place or it.commands for it in manifest.service):
+    if manifest.has_workloads or any(it.job or it.place or it.commands for it in manifest.service):
         return False
     return not any(it.aliases or it.may or it.bound for it in manifest.service) and not any(
         call.known_by for call in manifest.call

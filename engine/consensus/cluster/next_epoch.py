@@ -45,6 +45,7 @@ from engine.core.types import (
     PolicyChanged,
     RoleGranted,
     ServiceDiscovered,
+    WorkloadsChanged,
 )
 
 RETRY_HINT = "order it again"
@@ -81,8 +82,9 @@ OperatorChange = (
     | NodeJoined
     | DeviceEnrolled
     | ClientAuthorized
+    | WorkloadsChanged
 )
-"""A configuration change that an operator, an invitee or a joining node submits."""
+"""A configuration change that an operator, an invitee, a joining node or the actuator submits."""
 Change = OperatorChange | ServiceDiscovered | InvitationExpired
 """Any operation that can change the epoch configuration."""
 
@@ -222,13 +224,18 @@ class PendingEpoch:
                 case CatalogueUpgraded():
                     due = msgspec.structs.replace(due, catalogue=decode_catalogue(it.catalogue))
                 case FleetReplaced():
-                    due = msgspec.structs.replace(due, fleet=decode_fleet(it.fleet), joined=())
+                    due = due.with_fleet(decode_fleet(it.fleet))
                 case FleetEdited():
-                    due = msgspec.structs.replace(due, fleet=fleet_after(it, due), joined=())
+                    due = due.with_fleet(fleet_after(it, due))
                 case JoinTokenCreated() if due.fleet is None:
                     due = msgspec.structs.replace(due, fleet=decode_fleet(it.founding))
                 case NodeJoined():
-                    due = msgspec.structs.replace(due, fleet=fleet_after_join(it, due), joined=())
+                    due = due.with_fleet(fleet_after_join(it, due))
+                case WorkloadsChanged():
+                    added, removed = due.workloads.after(it)
+                    due = msgspec.structs.replace(
+                        due, added_workloads=added, removed_workloads=removed
+                    )
                 case _:
                     pass
         if due.catalogue == self.catalogue:

@@ -86,6 +86,7 @@ from engine.core.types import (
     SymptomSourcesCleared,
     UndoRequested,
     UndoStepExecuted,
+    WorkloadsChanged,
 )
 
 
@@ -184,6 +185,7 @@ AUTHOR_KIND_OF: dict[type[Operation], AuthorKind] = {
     AssessmentExplained: AuthorKind.AGENT,
     DeviceEnrolled: AuthorKind.OPERATOR,
     ClientAuthorized: AuthorKind.OPERATOR,
+    WorkloadsChanged: AuthorKind.ACTUATOR,
 }
 RELAYED_OPERATIONS: frozenset[type[Operation]] = frozenset(
     {IncidentAcknowledged, ExternalNoteAdded}

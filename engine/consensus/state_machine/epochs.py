@@ -7,6 +7,8 @@ agents and switches to the new policy.
 
 from collections.abc import Sequence
 
+import msgspec
+
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.effective_policy import EffectivePolicy
 from engine.consensus.cluster.epoch_changes import (
@@ -18,7 +20,13 @@ from engine.consensus.cluster.epoch_changes import (
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
-from engine.consensus.state_machine.closing import escalate_incident, next_attempt, try_to_close
+from engine.consensus.state_machine.closing import (
+    ACTION_IN_PROGRESS,
+    close,
+    escalate_incident,
+    next_attempt,
+    try_to_close,
+)
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_changes import forget_change_reports
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
@@ -44,6 +52,7 @@ from engine.core.types import (
     PolicyChanged,
     RoleGranted,
     ServiceDiscovered,
+    WorkloadsChanged,
 )
 
 
@@ -75,7 +84,7 @@ def _subject_of(change: Change) -> str:
             return change.name
         case CatalogueUpgraded():
             return "format"
-        case FleetEdited():
+        case FleetEdited() | WorkloadsChanged():
             return "fleet"
         case (
             MemberEnrolled()
@@ -103,6 +112,7 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
     docket.author = AuthorId("")
     docket.tell("epoch", note=f"epoch {charter.epoch}: {words}")
     _forget_reports(docket, successors)
+    _close_deleted_workloads(docket, before.fleet)
     for incident in docket.open_incidents:
         for proposal in incident.attempt.proposals.values():
             for agent in successors:
@@ -114,8 +124,8 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
                 docket, incident, "the configuration changed before the plan was certified"
             )
         elif incident.status in AWAITING_DECISION and _plan_relevant_policy(
-            docket.law
-        ) != _plan_relevant_policy(before):
+            docket.law, incident
+        ) != _plan_relevant_policy(before, incident):
             # The plan's mode and lifetime were determined by a policy that no longer applies.
             next_attempt(docket, incident, "the policy for the plan has changed")
         elif incident.status is IncidentStatus.OBSERVED and _may_act_now(docket, incident):
@@ -151,10 +161,31 @@ def _may_act_now(docket: MachineState, incident: IncidentLifecycleState) -> bool
 
 
 def _plan_relevant_policy(
-    law: EffectivePolicy,
+    law: EffectivePolicy, incident: IncidentLifecycleState
 ) -> tuple[Automation, PlanLifetimes, Catalogue, Manifest]:
-    """Return the parts of the policy that determine whether a plan may run and how long it is valid."""
-    return law.rules.automation, law.rules.spans, law.catalogue, law.fleet
+    """Return the parts of the policy that determine whether a plan may run and how long it is valid.
+
+    Workloads come and go in watched namespaces. One that no call or plan involves is left out.
+    """
+    fleet = law.fleet
+    if fleet.watch:
+        plans = (it.plan for it in incident.attempt.proposals.values())
+        involved = {incident.subject, *(it.service for plan in plans for it in plan.actions)}
+        involved |= {name for call in fleet.call for name in (call.caller, call.callee)}
+        services = tuple(it for it in fleet.service if not it.workload or it.name in involved)
+        fleet = msgspec.structs.replace(fleet, service=services)
+    return law.rules.automation, law.rules.spans, law.catalogue, fleet
+
+
+def _close_deleted_workloads(docket: MachineState, before: Manifest) -> None:
+    """Close the incidents of workloads that have left a watched namespace, so that nobody is paged."""
+    remaining = {it.name for it in docket.manifest.service}
+    gone = {it.name for it in before.service if it.workload} - remaining
+    for incident in list(docket.open_incidents):
+        if incident.subject in gone and incident.status not in ACTION_IN_PROGRESS:
+            is_confirmed = incident.status is not IncidentStatus.CLAIMED
+            status = IncidentStatus.UNAIDED if is_confirmed else IncidentStatus.UNFOUNDED
+            close(docket, incident, status)
 
 
 def _escalate_removed_services(docket: MachineState, before: Manifest) -> None:

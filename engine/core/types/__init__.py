@@ -172,6 +172,7 @@ from engine.core.types.swarm import (
     TraceEvent,
     Vitals,
 )
+from engine.core.types.workloads import AddedWorkload, RemovedWorkload, WorkloadsChanged
 
 __all__ = [
     "MAX_ITEMS",
@@ -179,6 +180,7 @@ __all__ = [
     "SEVERITIES",
     "ActedWhilePartitioned",
     "Action",
+    "AddedWorkload",
     "AgentCatalogueSupport",
     "AgentFormatSupport",
     "AgentId",
@@ -278,6 +280,7 @@ __all__ = [
     "RedeployRelease",
     "ReloadService",
     "RemediationPlan",
+    "RemovedWorkload",
     "RenewCertificate",
     "Repair",
     "RestartReplica",
@@ -318,4 +321,5 @@ __all__ = [
     "UndoStepExecuted",
     "Value",
     "Vitals",
+    "WorkloadsChanged",
 ]

@@ -79,6 +79,7 @@ from engine.core.types.operator_commands import (
     UndoRequested,
 )
 from engine.core.types.repairs import RemediationPlan
+from engine.core.types.workloads import WorkloadsChanged
 
 Operation = (
     IncidentOpened
@@ -152,6 +153,7 @@ Operation = (
     | AssessmentExplained
     | DeviceEnrolled
     | ClientAuthorized
+    | WorkloadsChanged
 )
 
 

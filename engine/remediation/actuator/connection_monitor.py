@@ -79,7 +79,7 @@ class ConnectionMonitor:
         """The status of all monitored services, including each one's count of waiting connections."""
         told = self._status()
         services = tuple(map(self._with_waiting, told.services))
-        return replace(told, services=services, partly=self._partly())
+        return replace(told, services=services, partly=self._partly() or told.partly)
 
     def _partly(self) -> str:
         """Return a note if the connection data is delayed or incomplete, else an empty string."""

@@ -35,6 +35,14 @@ class EventStream:
         self._rested_s = 0.0
         """The time at which the pauses owed for all earlier polls end."""
 
+    @property
+    def unreadable(self) -> str:
+        """Which supporting data cannot be read and why, or an empty string."""
+        return ""
+
+    def demand_fresh_state(self) -> None:
+        """Make the next poll include every change so far. Only a reader with a cache needs this."""
+
     async def run(self) -> None:
         """Keep the watch command running until cancelled."""
         while self._argv:

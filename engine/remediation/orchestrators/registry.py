@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from engine.remediation.orchestrators.action_context import ActionContext
     from engine.remediation.orchestrators.base_binding import OrchestratorBinding
     from engine.remediation.orchestrators.discovered import DiscoveryResult
+    from engine.remediation.orchestrators.event_stream import EventStream
     from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
     from engine.remediation.orchestrators.permission import RequiredPermission
 
@@ -72,10 +73,10 @@ class BatchStateReader(Protocol):
 class StateModule(Protocol):
     """The interface of ``read.py``, which reads the state of services in batches or one by one."""
 
-    def source(self, binding: Any) -> tuple[BatchStateReader, Sequence[str]]:  # noqa: ANN401 -- of its own kind
+    def source(self, binding: Any) -> "tuple[BatchStateReader, Sequence[str] | EventStream]":  # noqa: ANN401
         """Return a reader for the services that are queried together with ``binding``.
 
-        Also return the command that watches those services for changes.
+        Also return the command or the stream that watches those services for changes.
         """
         ...
 

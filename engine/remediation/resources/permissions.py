@@ -1,13 +1,14 @@
 """The minimal permissions that the actuator's user needs for its services."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.kubernetes.rights import role
+from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
+from engine.remediation.orchestrators.kubernetes.rights import rights, role
 from engine.remediation.orchestrators.permission import ACCOUNT, RequiredPermission
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, permissions_module
 from engine.remediation.orchestrators.systemd.rights import polkit_rule, sudoers_line
-from engine.remediation.resources.bindings import Binding
+from engine.remediation.resources.bindings import Binding, Kubernetes
 
 __all__ = [
     "ACCOUNT",
@@ -19,13 +20,22 @@ __all__ = [
 ]
 
 
-def required_permissions(resources: Mapping[str, Binding], user: str) -> list[RequiredPermission]:
-    """Return the permissions that ``user``, who runs the actuator, needs for ``resources``."""
+def required_permissions(
+    resources: Mapping[str, Binding], user: str, watched: Sequence[KubernetesConfig] = ()
+) -> list[RequiredPermission]:
+    """Return the permissions that ``user``, who runs the actuator, needs for ``resources``.
+
+    They include those for the ``watched`` Kubernetes namespaces.
+    """
     bindings = [it for it in resources.values() if isinstance(it, OrchestratorBinding)]
     return [
         right
         for folder in ORCHESTRATORS
-        for right in permissions_module(folder).rights(
-            [it for it in bindings if it.folder == folder], user
+        for right in (
+            rights([it for it in bindings if isinstance(it, Kubernetes)], user, watched)
+            if folder == "kubernetes"
+            else permissions_module(folder).rights(
+                [it for it in bindings if it.folder == folder], user
+            )
         )
     ]

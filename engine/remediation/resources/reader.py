@@ -127,7 +127,9 @@ class ServiceStateReader:
         """The status of each service at its latest poll, and the error for each unreadable service."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
         services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
-        return ReportedFleetStatus(services, {name: why for name, why in self._why.items() if why})
+        unread = {name: why for name, why in self._why.items() if why}
+        partly = next(filter(None, (it.watch.unreadable for it in self._together)), "")
+        return ReportedFleetStatus(services, unread, partly)
 
     def _life(self, status: ServiceStatus) -> ProcessLifecycle | None:
         """Return a service's lifecycle state, with two details added.
@@ -216,6 +218,7 @@ class ServiceStateReader:
 
     async def _ask(self, service: str) -> ObservedState | StateUnavailableError:
         if service in self._source:
+            self._source[service].watch.demand_fresh_state()
             return (await self._source[service].look(service))[service]
         try:
             return await self._look(self._bindings[service])

@@ -45,7 +45,8 @@ def polling_groups(bindings: Mapping[str, LocalBinding]) -> list[PollingGroup]:
             continue
         if key not in found:
             source, watch = state_module(binding).source(binding)
-            found[key] = PollingGroup(source, EventStream(watch))
+            events = watch if isinstance(watch, EventStream) else EventStream(watch)
+            found[key] = PollingGroup(source, events)
         found[key].bindings[service] = binding
     return list(found.values())
 

@@ -28,9 +28,15 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     most_replicas: MaxReplicas = 0
     """The maximum number of replicas under overload. 0 disables scaling."""
     kind: Literal[
-        "Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "ReplicationController"
+        "Deployment",
+        "StatefulSet",
+        "DaemonSet",
+        "CronJob",
+        "Job",
+        "ReplicationController",
+        "Rollout",
     ] = "Deployment"
-    """The kind of workload."""
+    """The kind of workload. ``Rollout`` is an Argo Rollout."""
 
     def __post_init__(self) -> None:
         """Validate the context, namespace and workload names."""
@@ -60,8 +66,8 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
 
     @property
     def is_left_alone(self) -> bool:
-        """Whether the workload is never remediated: true for a Job, CronJob or ReplicationController."""
-        return self.is_job or self.kind == "ReplicationController"
+        """Whether the workload is never remediated: a Job, CronJob, ReplicationController or Rollout."""
+        return self.is_job or self.kind in {"ReplicationController", "Rollout"}
 
     @property
     def read_with(self) -> tuple[str, ...]:
@@ -85,6 +91,8 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         """Return the ``kubectl rollout`` command for ``action``."""
         if self.is_job:
             return f"nothing: {self.workload} is a job that runs to completion"
+        if self.kind == "Rollout":
+            return f"nothing: Argo Rollouts controls the pods of {self.workload}"
         if self.is_left_alone:
             return f"nothing: {self.workload} replaces its pods only when you delete them"
         if isinstance(action, RestartService):
@@ -95,6 +103,9 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     @property
     def undo_line(self) -> str:
         """The command that rolls back the latest release."""
+        if self.kind == "Rollout":  # A plugin's name must come before all flags.
+            undo = ("kubectl", "argo", "rollouts", "undo", self.deployment)
+            return shlex.join((*undo, *self.kubectl[1:]))
         return shlex.join((*self.kubectl, "rollout", "undo", self.workload))
 
     @property

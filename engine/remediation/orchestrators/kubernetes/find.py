@@ -98,6 +98,10 @@ async def discover_workloads(
     """Discover the workloads in ``namespaces``, or in all readable non-system namespaces."""
     cluster = ClusterDiscoveryClient(context)
     items, complaint = await cluster.everything(inventory.KINDS, namespaces)
+    if items:
+        rollouts, unread = await cluster.everything(inventory.ROLLOUTS, namespaces)
+        items += [it for it in rollouts if it.get("kind") == "Rollout"]
+        complaint += f"\n{unread}" if parse_denials(unread) else ""
     left_out = set()
     if not namespaces:
         there = {it["metadata"].get("namespace", "") for it in items}
@@ -179,7 +183,7 @@ class ClusterDiscoveryClient:
         kinds: dict[tuple[str, str], list[str]] = defaultdict(list)
         for it in services:
             kind = str(it.resource.get("kind", "Deployment")).lower()
-            if not it.job and kind != "replicationcontroller":
+            if not it.job and kind not in {"replicationcontroller", "rollout"}:
                 place = str(it.resource["namespace"])
                 kinds[f"{kind}s.apps", place].append(str(it.resource["deployment"]))
         all_of_them = await asyncio.gather(*(self._may_patch(*it) for it in kinds))

@@ -12,7 +12,9 @@ from engine.remediation.orchestrators.kubernetes.addresses import (
     count_address_owners,
     service_endpoints,
 )
+from engine.remediation.orchestrators.kubernetes.argo_rollouts import with_referenced_templates
 from engine.remediation.orchestrators.kubernetes.login import login_command
+from engine.remediation.orchestrators.kubernetes.namespace_settings import IGNORE_LABEL
 from engine.remediation.orchestrators.kubernetes.patches import owner_in
 from engine.remediation.orchestrators.kubernetes.settings import (
     ConfigMaps,
@@ -21,13 +23,23 @@ from engine.remediation.orchestrators.kubernetes.settings import (
 )
 from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
 
-__all__ = ["KINDS", "KubeContext", "context_of", "is_local_host", "is_system_namespace", "services"]
+__all__ = [
+    "KINDS",
+    "KubeContext",
+    "context_of",
+    "is_local_host",
+    "is_system_namespace",
+    "is_user_workload",
+    "services",
+]
 
 KINDS = (
     "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"
     "replicationcontrollers,services,ingresses.networking.k8s.io"
 )
 """The kinds that discovery reads. It also reads ConfigMaps, but never Secrets."""
+ROLLOUTS = "rollouts.argoproj.io"
+"""Argo Rollouts. They need a query of their own, which fails if Argo Rollouts is not installed."""
 OWN_DEPLOYMENT = "incident-commander"
 """The Deployment that ``connect --install`` creates. The swarm does not monitor itself."""
 _SYSTEM_PREFIXES = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
@@ -71,11 +83,13 @@ def services(
 
     ``maps`` holds the ConfigMaps from which the workloads get their settings.
     """
-    items = [it for it in listed.get("items") or () if isinstance(it, Mapping)]
+    items = with_referenced_templates(
+        it for it in listed.get("items") or () if isinstance(it, Mapping)
+    )
     ways = [it for it in items if it.get("kind") in _ROUTING_KINDS]
     shared = count_address_owners(ways)
     return tuple(
-        _service(it, ways, shared, context, maps or {}) for it in items if _is_user_workload(it)
+        _service(it, ways, shared, context, maps or {}) for it in items if is_user_workload(it)
     )
 
 
@@ -88,10 +102,12 @@ def is_system_namespace(namespace: str) -> bool:
     )
 
 
-def _is_user_workload(item: Mapping[str, Any]) -> bool:
+def is_user_workload(item: Mapping[str, Any]) -> bool:
     """Check whether an object is a top-level workload that has not completed."""
     metadata, kind = item["metadata"], item.get("kind")
     if kind in _ROUTING_KINDS or metadata["name"] == OWN_DEPLOYMENT:
+        return False
+    if (metadata.get("labels") or {}).get(IGNORE_LABEL) == "true":
         return False
     if kind == "ReplicationController":
         return not metadata.get(

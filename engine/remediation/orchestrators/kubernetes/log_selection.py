@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
 from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod
 
-__all__ = ["choose_log_pod"]
+__all__ = ["choose_log_pod", "started_containers"]
 
 MAX_STREAMS = 5
 """Maximum number of containers that one ``kubectl logs`` follows, including init containers."""
@@ -17,7 +17,7 @@ def choose_log_pod(pods: Sequence[Pod]) -> str:
     A failing pod is preferred, and the choice among healthy pods is stable. If the pod has too many
     containers, one container name is appended.
     """
-    begun = [it for it in pods if any(map(_has_begun, _containers(it)))]
+    begun = [it for it in pods if started_containers(it)]
     if not begun:
         return ""
     pod = min(begun, key=lambda it: (it.serves, not has_failed_container(it), it.metadata.name))
@@ -28,6 +28,11 @@ def choose_log_pod(pods: Sequence[Pod]) -> str:
         filter(_has_begun, reversed(containers)), key=lambda it: (it.ready, -it.restart_count)
     )
     return f"{pod.metadata.name} {ill.name}"
+
+
+def started_containers(pod: Pod) -> list[ContainerStatus]:
+    """Return the containers of ``pod`` that have a log, including init containers."""
+    return [it for it in _containers(pod) if _has_begun(it)]
 
 
 def _containers(pod: Pod) -> list[ContainerStatus]:

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 
-__all__ = ["follow", "kubectl_logs"]
+__all__ = ["follow", "kubectl_logs", "rfc3339"]
 
 
 def follow(
@@ -19,6 +19,9 @@ def follow(
     kind, name = binding.kind.lower(), binding.deployment
 
     def argv(since_s: int) -> Sequence[str]:
+        if speaks is None and binding.kind == "Rollout":
+            # kubectl cannot choose a pod of a custom kind.
+            return kubectl_logs("POD", binding.namespace, binding.context, "pod")(since_s)
         if speaks is None:
             return kubectl_logs(name, binding.namespace, binding.context, kind)(since_s)
         pod, _, container = speaks().partition(" ")
@@ -43,7 +46,7 @@ def kubectl_logs(
     def argv(since_s: int) -> Sequence[str]:
         begin = ["--tail=0"]
         if since_s:
-            begin = [f"--since-time={_rfc3339(since_s)}"]
+            begin = [f"--since-time={rfc3339(since_s)}"]
         which = f"--container={container}" if container else "--all-containers=true"
         asked = ("logs", f"{kind}/{deployment}", which, "--follow")
         return ("kubectl", *where, *asked, *begin)
@@ -51,5 +54,6 @@ def kubectl_logs(
     return argv
 
 
-def _rfc3339(second: int) -> str:
+def rfc3339(second: int) -> str:
+    """Format a Unix time as the Kubernetes API expects it."""
     return datetime.fromtimestamp(second, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -83,6 +83,8 @@ def objection_to(
     rollouts = f"{' '.join(binding.kubectl)} rollout"
     name, owner = binding.workload, workload_owner(rollout.deployment)
     undo = rollback_advice(binding, owner)
+    if binding.kind == "Rollout":
+        return f"Argo Rollouts are only monitored; to undo a release, {undo}"
     if rollout.deployment.spec.paused:
         return f"its rollout is paused; to resume it, run: {rollouts} resume {name}"
     if rollout.by_hand:

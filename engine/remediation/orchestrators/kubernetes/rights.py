@@ -2,9 +2,11 @@
 
 import json
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
+from engine.remediation.orchestrators.kubernetes.resources import RESOURCES
 from engine.remediation.orchestrators.permission import ACCOUNT, RequiredPermission
 
 __all__ = ["rights", "role", "role_for", "without_rights"]
@@ -20,15 +22,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{name: {account}, namespace: {namespace}}}
 rules:
-{workloads}  - {{apiGroups: [apps], resources: [deployments, replicasets, statefulsets, daemonsets], verbs: [list]}}
-  - {{apiGroups: [batch], resources: [cronjobs, jobs], verbs: [list]}}
-  - {{apiGroups: [""], resources: [pods], verbs: [get, list, watch]}}
+{workloads}{watched}  - {{apiGroups: [""], resources: [pods], verbs: [get]}}
   - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
-  - {{apiGroups: [""], resources: [events, services, persistentvolumeclaims, replicationcontrollers], verbs: [list]}}
-  - {{apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list]}}
-  - {{apiGroups: [""], resources: [limitranges, configmaps], verbs: [list]}}
-  - {{apiGroups: [networking.k8s.io], resources: [ingresses, networkpolicies], verbs: [list]}}
-  - {{apiGroups: [rbac.authorization.k8s.io], resources: [roles, rolebindings], verbs: [list]}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -42,11 +37,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {{name: {account}}}
 rules:
-  - {{apiGroups: [""], resources: [nodes, namespaces], verbs: [list]}}
-  - {{apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles, clusterrolebindings], verbs: [list]}}
-  - apiGroups: [admissionregistration.k8s.io]
-    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
-    verbs: [list]
+{watched}  - {{apiGroups: [""], resources: [namespaces], verbs: [list]}}
   - {{apiGroups: [argoproj.io], resources: [applications], verbs: [list]}}
   - {{apiGroups: [kustomize.toolkit.fluxcd.io], resources: [kustomizations], verbs: [list]}}
   - {{apiGroups: [helm.toolkit.fluxcd.io], resources: [helmreleases], verbs: [list]}}
@@ -60,9 +51,9 @@ subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
 """
 
 
-_WORKLOAD_RULES = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get, list, watch]}}
+_WORKLOAD_RULES = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get]}}
   - {{apiGroups: [apps], resources: [{kind}s], resourceNames: {names}, verbs: [patch]}}"""
-_REVISION_RULE = "  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}"
+_ALL_WORKLOADS_RULE = "  - {apiGroups: [apps], resources: [deployments, statefulsets, daemonsets], verbs: [get, patch]}\n"
 _POD_DELETE_RULE = (
     '  - {{apiGroups: [""], resources: [pods], resourceNames: {names}, verbs: [delete]}}'
 )
@@ -70,21 +61,25 @@ MAX_DELETABLE_PODS = 10
 """Number of a StatefulSet's pods that may be deleted. It would wait forever for a failing one."""
 
 
-def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[RequiredPermission]:
+def rights(
+    bindings: Iterable[Kubernetes], _user: str, watched: Sequence[KubernetesConfig] = ()
+) -> Iterator[RequiredPermission]:
     """Yield the permissions needed in each cluster. One account covers all its namespaces."""
     found: dict[str, list[Kubernetes]] = {}
     for it in bindings:
         found.setdefault(it.context, []).append(it)
-    for here in found.values():
+    for context, here in found.items():
+        configs = [it for it in watched if it.context == context]
         kinds = " and ".join(
             f"{it}s" for it in dict.fromkeys(it.kind for it in here if not it.is_left_alone)
         )
         done = f"restart, roll back and scale {kinds}" if kinds else "monitor workloads"
-        places = list(dict.fromkeys(it.namespace for it in here))
+        more = (name for it in configs for name in it.namespaces)
+        places = list(dict.fromkeys([*(it.namespace for it in here), *more]))
         # ``kubectl apply --namespace`` rejects objects of other namespaces.
         kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
-        what = f"{done} in {' and '.join(places)}"
-        yield RequiredPermission(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
+        what, command = f"{done} in {' and '.join(places)}", (*kubectl, "apply", "-f", "-")
+        yield RequiredPermission(what, " ".join(command), role_for(here, watched=configs))
 
 
 def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
@@ -108,30 +103,55 @@ def role(namespace: str, deployments: Iterable[str]) -> str:
     return _roles({namespace: {"deployment": deployments}}, namespace)
 
 
-def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
+def role_for(
+    bindings: Sequence[Kubernetes], home: str = "", watched: Sequence[KubernetesConfig] = ()
+) -> str:
     """Return the YAML for a service account and the Roles that it needs for the given workloads.
 
     The workloads may be of any kind and in several namespaces. The account is created in the given
-    namespace, or else in that of the first workload.
+    namespace, or else in that of the first workload. It can also read the ``watched`` namespaces,
+    and change every workload in those whose new workloads follow the policy.
     """
     names: dict[str, dict[str, list[str]]] = {}
     for it in bindings:
         own = names.setdefault(it.namespace, {})
         if not it.is_left_alone:
             own.setdefault(it.kind.lower(), []).append(it.deployment)
-    return _roles(names, home or bindings[0].namespace)
+    for config in watched:
+        names |= {it: names.get(it, {}) for it in config.namespaces}
+    whole = {name for it in watched if it.mode == "policy" for name in it.namespaces}
+    return _roles(names, home or bindings[0].namespace, whole)
 
 
-def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
+def _roles(
+    places: Mapping[str, Mapping[str, Iterable[str]]], home: str, whole: Container[str] = ()
+) -> str:
     """Return the manifests for one service account and its Role in each of the given namespaces."""
     own = [
         _NAMESPACE_ROLE.format(
-            account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads)
+            account=ACCOUNT,
+            namespace=place,
+            home=home,
+            workloads=_rules(workloads) + (_ALL_WORKLOADS_RULE if place in whole else ""),
+            watched=_watch_rules(namespaced=True),
         )
         for place, workloads in places.items()
     ]
-    first, last = (it.format(account=ACCOUNT, home=home) for it in (_ACCOUNT, _CLUSTER_ROLE))
+    first = _ACCOUNT.format(account=ACCOUNT, home=home)
+    last = _CLUSTER_ROLE.format(account=ACCOUNT, home=home, watched=_watch_rules(namespaced=False))
     return "".join((first, *own, last))
+
+
+def _watch_rules(*, namespaced: bool) -> str:
+    """Return the RBAC rules for watching the kinds of a namespace, or the cluster-wide kinds."""
+    groups: dict[str, list[str]] = {}
+    for it in RESOURCES:
+        if it.is_namespaced == namespaced:
+            groups.setdefault(it.group or '""', []).append(it.plural)
+    return "".join(
+        f"  - {{apiGroups: [{group}], resources: [{', '.join(kinds)}], verbs: [list, watch]}}\n"
+        for group, kinds in groups.items()
+    )
 
 
 def _rules(workloads: Mapping[str, Iterable[str]]) -> str:
@@ -140,8 +160,6 @@ def _rules(workloads: Mapping[str, Iterable[str]]) -> str:
         _WORKLOAD_RULES.format(kind=kind, names=json.dumps(sorted(set(names))))
         for kind, names in workloads.items()
     ]
-    if workloads.keys() - {"deployment"}:
-        rules.append(_REVISION_RULE)
     sets = sorted(set(workloads.get("statefulset", ())))
     if sets:
         pods = [f"{name}-{number}" for name in sets for number in range(MAX_DELETABLE_PODS)]

@@ -11,6 +11,7 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.remediation.orchestrators.kubernetes.argo_rollouts import ArgoRollout, as_deployment
 from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
 from engine.remediation.orchestrators.kubernetes.releases import release_of, templates_differ
 from engine.remediation.orchestrators.kubernetes.startup import (
@@ -50,7 +51,7 @@ TERMINAL_PHASES = frozenset({"Failed", "Succeeded"})
 class WorkloadList(msgspec.Struct, frozen=True):
     """The workloads, revisions and pods that ``kubectl get`` lists for a namespace."""
 
-    items: tuple[Deployment | ReplicaSet | Pod | NonDeploymentObject, ...]
+    items: tuple[Deployment | ReplicaSet | Pod | NonDeploymentObject | ArgoRollout, ...]
 
 
 class UnobservedChange(NamedTuple):
@@ -153,6 +154,10 @@ def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
             found["Deployment", it.metadata.name] = Rollout(
                 it, own, tuple(pod for uid in theirs for pod in pods_of.get(uid, ()))
             )
+        elif isinstance(it, ArgoRollout):
+            workload, own = as_deployment(it, sets_of.get(it.metadata.uid, ()))
+            its_pods = tuple(pod for one in own for pod in pods_of.get(one.metadata.uid, ()))
+            found["Rollout", it.metadata.name] = Rollout(workload, own, its_pods, by_hand=True)
     counted = [it for it in items if isinstance(it, NonDeploymentObject)]
     for kind in KINDS if counted else ():
         for one in as_rollouts(kind, counted, pods):

@@ -59,6 +59,8 @@ def objection_to_scaling(
     Return an empty string if it may be scaled. ``autoscalers`` are those of the namespace, or None
     if they cannot be read.
     """
+    if binding.kind == "Rollout":
+        return f"Argo Rollouts are only monitored; scale {binding.workload} yourself"
     owner = owner_of(rollout.deployment)
     if owner:
         return f"{owner} would undo it; change replicas in its repository"

@@ -82,6 +82,27 @@ def test_the_chart_has_the_same_objects_and_permissions_as_connect() -> None:
         assert sorted_rules(made[key]) == sorted_rules(expected), key
 
 
+@pytest.mark.parametrize("mode", ["observe", "policy"])
+def test_watched_namespaces_are_readable_and_writable_only_if_the_policy_applies(
+    mode: str, tmp_path: Path
+) -> None:
+    text = f'{SETTINGS}[[kubernetes]]\ncontext = "prod"\nnamespaces = ["shop", "new"]\nmode = "{mode}"\n'
+    (tmp_path / "settings.toml").write_text(text)
+    watched = read_settings(tmp_path / "settings.toml")[0].kubernetes
+    cluster = KubernetesInstall("prod", "shop", (), "image", WORKLOADS, watched)
+    applied = objects(manifest_text(cluster, text, PROJECT))
+
+    made = rendered({**GIVEN, "settings": text})
+
+    for namespace in ("shop", "new", "data"):
+        key = ("Role", PROJECT, namespace)
+        assert sorted_rules(made[key]) == sorted_rules(applied[key])
+        rules = [it for it in made[key]["rules"] if "resourceNames" not in it]
+        may_patch_all = any("patch" in it["verbs"] for it in rules)
+        assert may_patch_all == (mode == "policy" and namespace != "data")
+        assert any("rollouts" in it["resources"] and "watch" in it["verbs"] for it in rules)
+
+
 def test_the_pod_meets_the_restricted_pod_security_standard() -> None:
     spec = pod()
 

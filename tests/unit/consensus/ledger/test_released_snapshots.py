@@ -53,6 +53,7 @@ ADDED_LATER = {
     "engine.core.types.delegated_keys:ClientAuthorized",
     "engine.core.types.delegated_keys:DeviceEnrolled",
     "engine.core.types.incident_requests:PlanRequested",
+    "engine.core.types.workloads:WorkloadsChanged",
     "engine.cluster.people:KeyIssuer",
     "engine.council.entry_times:Timestamp",
     "engine.vocabulary.node_joins:JoinTokenCreated",

@@ -93,6 +93,7 @@ from engine.core.types import (
     PolicyChanged,
     ProbeSummary,
     RecoveryPrecededAction,
+    RemovedWorkload,
     RevertRequested,
     RoleGranted,
     ServiceChangeKind,
@@ -113,6 +114,7 @@ from engine.core.types import (
     SymptomSourcesCleared,
     UndoRequested,
     UndoStepExecuted,
+    WorkloadsChanged,
 )
 from tests.cluster_harness import (
     AGENTS,
@@ -353,6 +355,11 @@ TABLE: dict[type[Operation], Row] = {
     AgentKeyReplaced: Row(nothing, lambda c, a: c.replaced(COMMUNICATION), (OPERATOR,)),
     PolicyChanged: Row(nothing, lambda c, a: c.configured(Rules()), (OPERATOR,)),
     ServiceDiscovered: Row(nothing, lambda c, a: ServiceDiscovered(ServiceName("mailer")), AGENTS),
+    WorkloadsChanged: Row(
+        nothing,
+        lambda c, a: WorkloadsChanged(removed=(RemovedWorkload(ServiceName("mailer"), "0" * 32),)),
+        (ACTUATOR,),
+    ),
     CommandExpired: Row(
         is_paused, lambda c, a: CommandExpired(OPERATOR, CommandId("pause")), AGENTS
     ),

@@ -135,7 +135,7 @@ def test_jobs_are_never_started_and_need_only_read_permission() -> None:
     assert describe_action(NIGHTLY, restart).startswith("nothing")
     assert not knows_releases(NIGHTLY)
     role = role_for([NIGHTLY])
-    assert "resources: [cronjobs, jobs], verbs: [list]" in role
+    assert "resources: [cronjobs, jobs], verbs: [list, watch]" in role
     assert "patch" not in role
 
 

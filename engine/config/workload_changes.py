@@ -1,0 +1,150 @@
+"""Comparison of the fleet with the workloads that exist in its watched namespaces. No I/O."""
+
+import hashlib
+from collections.abc import Callable, Iterator, Mapping
+
+from engine.config.loader import EngineSettings, binding_digest, with_discovered_workloads
+from engine.config.services import internal_name
+from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
+from engine.consensus.cluster.join_tokens import name_key, names_in_use
+from engine.consensus.cluster.watched_workloads import (
+    MAX_REPORTS,
+    WorkloadAmendments,
+    with_workloads,
+)
+from engine.core.codec import encode
+from engine.core.types import (
+    MAX_ITEMS,
+    MAX_TEXT,
+    AddedWorkload,
+    RemovedWorkload,
+    ServiceName,
+    WorkloadsChanged,
+)
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.candidates import Candidate
+from engine.remediation.orchestrators.kubernetes.namespace_settings import workload_path
+
+__all__ = ["WorkloadDifferences", "WorkloadKey", "key_of"]
+
+ADD_AFTER_S = 10.0
+"""How long a workload must exist, so that the workloads of one installation join together."""
+REMOVE_AFTER_S = 30.0
+"""How long a workload must be gone, so that deleting and recreating it keeps its settings."""
+MAX_DISCOVERED_FLEET_BYTES = MAX_FLEET_BYTES - 4_096
+"""Discovery stops short of the manifest's size limit, which leaves room for operators' edits."""
+MAX_AT_ONCE = MAX_REPORTS * MAX_ITEMS
+WorkloadKey = tuple[str, str]
+"""A workload's context, and its namespace, kind and name."""
+_Change = AddedWorkload | RemovedWorkload
+
+
+def key_of(binding: Kubernetes) -> WorkloadKey:
+    """Return what identifies the workload of ``binding``."""
+    return binding.context, workload_path(binding)
+
+
+class WorkloadDifferences:
+    """Decides which workloads to add to the fleet and which to remove, once a difference has lasted."""
+
+    def __init__(self) -> None:
+        self.left_out: tuple[str, ...] = ()
+        """The workloads that are not monitored because the fleet is full."""
+        self._since_s: dict[_Change, float] = {}
+
+    def due(
+        self,
+        settings: EngineSettings,
+        fleet: Manifest,
+        found: Mapping[WorkloadKey, Candidate],
+        is_visible: Callable[[Kubernetes], bool],
+        now_s: float,
+    ) -> list[WorkloadsChanged]:
+        """Return the reports to submit now.
+
+        ``found`` has the existing workloads. ``is_visible`` returns whether the list of a
+        workload's kind is current. If it is not, the workload's absence means nothing.
+        """
+        wanted: list[_Change] = [
+            *_removals(settings, fleet, found, is_visible),
+            *_additions(settings, fleet, found),
+        ]
+        self._since_s = {it: self._since_s.get(it, now_s) for it in wanted}
+        ages = [(it, now_s - since_s) for it, since_s in self._since_s.items()]
+        gone = [it for it, s in ages if isinstance(it, RemovedWorkload) and s >= REMOVE_AFTER_S]
+        new = [it for it, _ in ages if isinstance(it, AddedWorkload)]
+        if not any(isinstance(it, AddedWorkload) and s >= ADD_AFTER_S for it, s in ages):
+            new = []
+        rest = with_workloads(fleet, WorkloadAmendments(removed=tuple(gone)))
+        removed = tuple(it for it in gone if rest.spec(it.service) is None)
+        added = _fitting(rest, new[:MAX_AT_ONCE])
+        is_full = len(added) < len(new[:MAX_AT_ONCE])
+        self.left_out = tuple(it.workload for it in new[len(added) :]) if is_full else ()
+        count = min(MAX_AT_ONCE, max(len(added), len(removed)))
+        return [
+            WorkloadsChanged(added[at : at + MAX_ITEMS], removed[at : at + MAX_ITEMS])
+            for at in range(0, count, MAX_ITEMS)
+        ]
+
+
+def _removals(
+    settings: EngineSettings,
+    fleet: Manifest,
+    found: Mapping[WorkloadKey, Candidate],
+    is_visible: Callable[[Kubernetes], bool],
+) -> Iterator[RemovedWorkload]:
+    """Yield the services whose workload is gone. Selectors do not apply to a listed service."""
+    bindings = with_discovered_workloads(settings, fleet).resources
+    listed = {key_of(it) for it in settings.resources.values() if isinstance(it, Kubernetes)}
+    probed = settings.promise.service if settings.promise is not None else ""
+    for spec in fleet.service:
+        if not spec.workload or spec.place or spec.name == probed:
+            continue
+        binding = bindings.get(spec.name)
+        if binding is None:
+            # The settings now name another cluster, or have lost the service's own resource.
+            yield RemovedWorkload(spec.name, spec.bound)
+        elif isinstance(binding, Kubernetes):
+            there = found.get(key_of(binding))
+            is_wanted = there is not None and (
+                spec.name in settings.resources
+                or (there.is_selected and key_of(binding) not in listed)
+            )
+            if not is_wanted and is_visible(binding):
+                yield RemovedWorkload(spec.name, spec.bound)
+
+
+def _additions(
+    settings: EngineSettings, fleet: Manifest, found: Mapping[WorkloadKey, Candidate]
+) -> Iterator[AddedWorkload]:
+    """Yield the workloads that no service monitors. A listed one keeps its name and its settings."""
+    bindings = with_discovered_workloads(settings, fleet).resources
+    named = {key_of(it): name for name, it in bindings.items() if isinstance(it, Kubernetes)}
+    listed = {key_of(it): n for n, it in settings.resources.items() if isinstance(it, Kubernetes)}
+    taken = {*names_in_use(fleet), *map(name_key, settings.resources)}
+    for key, it in sorted(found.items()):
+        if key in named or len(key[1]) > MAX_TEXT or not (it.is_selected or key in listed):
+            continue
+        name = listed.get(key) or next(n for n in _names(it.binding) if name_key(n) not in taken)
+        taken.add(name_key(name))
+        bound = binding_digest(settings.resources.get(name, it.binding))
+        yield AddedWorkload(ServiceName(name), key[1], bound, it.watch, it.kind, it.stateful)
+
+
+def _names(binding: Kubernetes) -> Iterator[str]:
+    """Yield service names for a workload, in order of preference."""
+    name = binding.deployment
+    yield internal_name(name)
+    yield internal_name(f"{name}-{binding.namespace}")
+    digest = hashlib.sha256(repr(key_of(binding)).encode()).hexdigest()
+    for digits in range(6, 24):
+        yield internal_name(f"{name[:40]}-{digest[:digits]}")
+
+
+def _fitting(fleet: Manifest, new: list[AddedWorkload]) -> tuple[AddedWorkload, ...]:
+    """Return as many of the first new workloads as the manifest has room for."""
+    for count, it in enumerate(new):
+        fleet = with_workloads(fleet, WorkloadAmendments((it,)))
+        if fleet.spec(it.service) is None or len(encode(fleet)) > MAX_DISCOVERED_FLEET_BYTES:
+            return tuple(new[:count])
+    return tuple(new)
