@@ -137,7 +137,7 @@ class Agent:
             self._snapshots.folded(entry.sequence_number)
         self._snapshots.settle()
         self._accusations = Accusations(self._replay)
-        self._settings = settings_of(paths)
+        self._settings = settings_of(paths, self._council.manifest)
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
         self._mind = AgentPlanner(agent, signer, self._council, self._window, self._spoken)
@@ -204,7 +204,8 @@ class Agent:
                     "trace": self._send_trace(),
                     "wall clock": watch_wall_clock(self._clock, self._watch_anew),
                     "settings": watch_settings(
-                        self._paths, lambda: self._settings, self._another_fleet
+                        *(self._paths, lambda: self._settings, self._another_fleet),
+                        lambda: self._council.manifest,
                     ),
                 }.items():
                     tasks.create_task(work, name=name)
@@ -289,7 +290,7 @@ class Agent:
         await self._places.listen(self._bus)
         while True:
             await run_until_event(self._another_fleet, self._collect())
-            self._settings = settings_of(self._paths)
+            self._settings = settings_of(self._paths, self._council.manifest)
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
 

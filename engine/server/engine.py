@@ -218,6 +218,8 @@ class Engine:
         for entry, received_ms in self._store.read_stamped(following):
             self._fold(entry, received_ms)
         self._snapshots.settle()
+        if self._council.manifest.watch:
+            self._another_fleet.set()  # Reload the settings with the discovered workloads.
         self._replacements = AgentReplacementManager(
             paths, self._replay, verifier, supervisor, clock, self._back_channel.bring_in
         )
@@ -327,7 +329,10 @@ class Engine:
                 tasks.create_task(self._show(hub))
                 tasks.create_task(watch_wall_clock(self._clock, self._watch_anew))
                 tasks.create_task(
-                    watch_settings(self._paths, lambda: self._settings, self._another_fleet)
+                    watch_settings(
+                        *(self._paths, lambda: self._settings, self._another_fleet),
+                        lambda: self._council.manifest,
+                    )
                 )
                 tasks.create_task(self._tell_people())
                 tasks.create_task(self._folder.run())
@@ -428,7 +433,7 @@ class Engine:
             await run_until_event(self._another_fleet, self._collect())
             self._register.begin_anew()
             self._places.forget_all()
-            self._settings = settings_of(self._paths)
+            self._settings = settings_of(self._paths, self._council.manifest)
             self._changes.configure(self._settings)
             self._refresh_resources()
             self._projection.questions.pages = self._settings.health if self._settings else {}

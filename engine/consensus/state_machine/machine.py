@@ -119,6 +119,7 @@ from engine.core.types import (
     SymptomSourcesCleared,
     UndoRequested,
     UndoStepExecuted,
+    WorkloadsChanged,
 )
 
 Command = (
@@ -282,7 +283,13 @@ class IncidentStateMachine(MachineState):
                 | InvitationExpired()
             ):
                 epochs.apply_config_change(self, operation, submission.epoch)
-            case JoinTokenCreated() | NodeJoined() | DeviceEnrolled() | ClientAuthorized():
+            case (
+                JoinTokenCreated()
+                | NodeJoined()
+                | DeviceEnrolled()
+                | ClientAuthorized()
+                | WorkloadsChanged()
+            ):
                 epochs.apply_config_change(self, operation, submission.epoch)
             case ServiceDiscovered():
                 if self.manifest.spec(operation.service) is not None:

@@ -10,6 +10,7 @@ from engine.changes.model import SHORT_ID_CHARS, change_id
 from engine.consensus.cluster.catalogues import decode_catalogue
 from engine.consensus.cluster.fleet_edits import decode_edits
 from engine.consensus.cluster.fleet_manifest import decode_fleet
+from engine.consensus.cluster.watched_workloads import describe_report
 from engine.core.codec import Malformed
 from engine.core.types import (
     ActedWhilePartitioned,
@@ -64,6 +65,7 @@ from engine.core.types import (
     SymptomSource,
     SymptomSourcesCited,
     SymptomSourcesCleared,
+    WorkloadsChanged,
 )
 from engine.notify.summary.phrases import resolution_name
 
@@ -87,6 +89,7 @@ LaterOperation = (
     | ExternalNoteAdded
     | MaintenanceEnded
     | ServiceDiscovered
+    | WorkloadsChanged
     | StateDigestReported
     | CatalogueUpgraded
 )
@@ -156,6 +159,8 @@ def describe_later(operation: LaterOperation | NewestOperation) -> str:  # noqa:
             return f"step {operation.step + 1}: {operation.why}"
         case ServiceDiscovered():
             return f"discovered the new service {operation.service} in the orchestrator"
+        case WorkloadsChanged():
+            return describe_report(operation.added, operation.removed)
         case StateDigestReported():
             return (
                 f"the state digest after entry {operation.number} is {operation.state.hex()[:12]}"
