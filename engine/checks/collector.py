@@ -112,5 +112,10 @@ class Collector(ABC):
             CheckUnavailableError: The subject cannot be read.
         """
 
+    @property
+    def covered(self) -> tuple[str, ...]:
+        """The ids of the checks that do not count as healthy while this collector cannot run."""
+        return self.checks
+
     def close(self) -> None:  # noqa: B027 - Most collectors hold nothing.
         """Release the collector's connections and files."""

@@ -86,7 +86,9 @@ class ReportBuilder:
             for check in it.checks
         }
         state.checked |= frozenset(collector.checks) - skipped
-        state.status = replace(state.status, ran_ms=now_ms, error="", permission="")
+        state.status = replace(
+            state.status, checks=collector.covered, ran_ms=now_ms, error="", permission=""
+        )
 
     def record_failure(self, collector: Collector, reason: str, permission: str = "") -> None:
         """Record that a collector cannot run. Its findings are hidden, but they keep their onsets."""

@@ -3,7 +3,6 @@
 import argparse
 import asyncio
 import os
-import re
 import sys
 import time
 from collections.abc import Iterable, Sequence
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from engine.cli import CommandError
+from engine.cli.prometheus_access import add_access_arguments, prometheus_access
 from engine.cli.report import since_ms
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -81,21 +81,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="",
         help="identify services by this Prometheus label (default: detect the label)",
     )
-    parser.add_argument(
-        "--token-file",
-        default="",
-        metavar="FILE",
-        help=(
-            "read the bearer token for the Prometheus server from FILE, which must have mode "
-            "0600 (default: no token)"
-        ),
-    )
-    parser.add_argument(
-        "--tenant",
-        default="",
-        metavar="ID",
-        help="send this tenant as X-Scope-OrgID, which Mimir and Cortex require (default: none)",
-    )
+    add_access_arguments(parser)
     parser.add_argument(
         "--releases",
         type=Path,
@@ -160,8 +146,6 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
-    from engine.telemetry.adapters.prometheus_settings import TENANT_PATTERN
-
     try:
         parts = urlsplit(args.prometheus)
     except ValueError:
@@ -170,13 +154,9 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
         raise CommandError("--prometheus must be a URL, such as http://localhost:9090", exit_code=2)
     if "@" in parts.netloc:
         raise CommandError(
-            "--prometheus must not contain a password. Use --token-file instead", exit_code=2
+            "--prometheus must not contain a password. Use --username and --token-file", exit_code=2
         )
-    if not re.match(TENANT_PATTERN, args.tenant):
-        raise CommandError(
-            f"--tenant: {args.tenant[:80]!r} is not a tenant ID. Use ASCII without spaces.",
-            exit_code=2,
-        )
+    prometheus_access(args)
     if args.label and not args.label.isidentifier():
         raise CommandError(
             f"--label: {args.label!r} is not a valid label name. Example: --label service",
@@ -237,12 +217,18 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
         )
     # Read these first, so that an invalid file is reported before minutes of querying.
     brought = BacktestInputs(args.releases, args.pages)
-    # Absolute, because the path goes into settings that may be used from another directory.
-    token_file = str(Path(args.token_file).absolute()) if args.token_file else ""
-    server = PrometheusConfig(args.prometheus, (), token_file=token_file, tenant=args.tenant)
+    access = prometheus_access(args)
+    server = PrometheusConfig(
+        args.prometheus,
+        token_file=access.token_file,
+        tenant=access.tenant,
+        username=access.username,
+    )
     cache = platformdirs.user_cache_path("incident-commander") / "hindsight"
     # One address may have many tenants, each with its own data.
-    kept = PrometheusResponseCache(cache, server.url + server.token_file + server.tenant)
+    kept = PrometheusResponseCache(
+        cache, server.url + server.token_file + server.tenant + server.username
+    )
     try:
         span = kept.begin(args.label, TimeChunk(since_s, until_s))
     except OSError as error:
@@ -281,7 +267,7 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
         tuple(found),
         tuple(unmatched_alerts(found, [*alerts, *pages])),
         tuple(changes),
-        _settings(server, past, kept, found, starts, [*alerts, *pages]),
+        _settings(server, past, kept, found, starts, [*alerts, *pages], args.label),
         overview_charts(history),
         tuple(incident_charts(history, it) for it in noticed if it.is_call),
         tuple(map(tuple, routines)),
@@ -476,6 +462,7 @@ def _settings(
     found: Sequence["ComparedIncident"],
     starts: Sequence["ChangeEvent"],
     told: Sequence["PastAlert"],
+    label: str,
 ) -> str:
     """Return the text of a TOML settings file that is recommended for the backtested services."""
     from engine.incidents.backtest.responses import build_sample_grid
@@ -516,7 +503,7 @@ def _settings(
     fleet = SuggestedFleet(
         *known, noisy_metrics(found), harmless_restarts(starts, found, told), limits, server.tenant
     )
-    return settings_text(fleet, plan)
+    return settings_text(fleet._replace(username=server.username, label=label), plan)
 
 
 def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:

@@ -13,6 +13,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.edited_settings import validate_settings_text, write_settings_text
+from engine.cli.prometheus_access import add_access_arguments, prometheus_access
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
@@ -119,6 +120,7 @@ def add_discovery_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="URL",
         help="use this Prometheus server (default: port 9090 on this machine)",
     )
+    add_access_arguments(look, "prometheus-")
     look.add_argument(
         "--context", metavar="NAME", help="use this kubectl context (default: the current context)"
     )
@@ -251,8 +253,8 @@ async def discovery_scope(
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(
-            "--prometheus must not contain a password. Set token_file in the settings "
-            "file afterwards",
+            "--prometheus must not contain a password. Use --prometheus-username and "
+            "--prometheus-token-file",
             exit_code=2,
         )
     tools = tuple(args.only or TOOLS)
@@ -275,6 +277,7 @@ async def discovery_scope(
         tools=tools,
         supervisord=tuple(str(Path(it).absolute()) for it in args.supervisord),
         prometheus=args.prometheus or PROMETHEUS,
+        prometheus_access=prometheus_access(args, "prometheus-"),
         docker_is_far=bool(docker),
         context=context,
         namespaces=tuple(args.namespace),

@@ -3,6 +3,7 @@
 import asyncio
 import shlex
 import socket
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -13,6 +14,7 @@ from engine.cli.doctor_notify import examine_handover, examine_notify
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import EngineSettings, read_settings
 from engine.consensus.cluster.bootstrap import agent_roster
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.aws.bindings import Binding
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -59,7 +61,7 @@ def examine_settings(file: Path) -> Iterator[DoctorFinding]:
     yield from _check_ingest(settings)
     yield from _probe(settings)
     for server in settings.prometheus:
-        yield asyncio.run(_prometheus(server))
+        yield from asyncio.run(_prometheus_findings(server, settings, manifest))
     for log in settings.log:
         if log.path:
             yield _log(log.service, current_file(log.path))
@@ -175,6 +177,32 @@ async def _prometheus(server: PrometheusConfig) -> DoctorFinding:
     return DoctorFinding(
         "Prometheus", DoctorStatus.MISSING, f"{url}: {why}", f"curl {query_url}?query=1"
     )
+
+
+async def _prometheus_findings(
+    server: PrometheusConfig, settings: EngineSettings, manifest: Manifest
+) -> list[DoctorFinding]:
+    """Check that the Prometheus ``server`` responds, and list what is read and what is left out."""
+    from engine.server.exporter_checks import service_names
+    from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
+    from engine.telemetry.adapters.prometheus_discovered import LiveReading
+
+    found = await _prometheus(server)
+    if found.status is not DoctorStatus.OK or not server.discovers:
+        return [found]
+    name, live = "Prometheus metrics", LiveReading(server, service_names(manifest, settings))
+    try:
+        async with open_session(server) as session:
+            reading = await live.current(PrometheusConnection(server.url, session), time.time())
+    except Malformed as error:
+        return [found, DoctorFinding(name, DoctorStatus.WARN, str(error))]
+    status = DoctorStatus.OK if reading.sources else DoctorStatus.WARN
+    sources = ", ".join(reading.sources) or "the server has no data on the monitored services"
+    return [
+        found,
+        DoctorFinding(name, status, sources),
+        *(DoctorFinding(name, DoctorStatus.OPTIONAL, f"not read. {it}") for it in reading.left_out),
+    ]
 
 
 def _log(service: str, path: Path) -> DoctorFinding:

@@ -54,6 +54,7 @@ from engine.server.change_delivery import (
 from engine.server.change_socket import records_changes
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.log_redaction import redact_configuration
+from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 
 MAX_RECENT = 200
@@ -138,6 +139,14 @@ class ChangeIntake:
             self._see_report(seen.report)
         elif isinstance(seen, StatusObservation) and self._config.enabled:
             self._see_status(seen.status)
+
+    def see_release(self, release: ImageRelease, at_ms: int) -> None:
+        """Store a release that a Prometheus server shows, unless the service's machine records its changes."""
+        if self._config.enabled and not self._has_recorder(release.service):
+            tags = ((release.old, 0), (release.new, at_ms))
+            for change in status_releases(release.service, tags, "", redact_configuration):
+                self._write(partial(_add_unmeasured, change, at_ms))
+            self.flush()
 
     def follow(self, events: Iterable[StateEvent], at_ms: int) -> None:
         """Store the changes, verdicts and reverts that a ledger entry has recorded at ``at_ms``."""

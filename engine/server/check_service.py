@@ -1,11 +1,11 @@
 """Runs the direct checks in the process that manages a machine: the actuator or a node's process."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 
-from engine.checks.collector import ServiceTarget
+from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.collectors import STATE_DIRECTORY, SyntheticInputs
@@ -16,7 +16,7 @@ from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
-from engine.server.check_socket import has_checks, serve_check_socket
+from engine.server.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView
 from engine.telemetry.log_redaction import redact_example
 
@@ -45,22 +45,28 @@ async def run_checks(
         if log.path:
             log_files.setdefault(log.service, []).append(log.path)
     services = partial(service_targets, manifest, settings, processes_of)
-    scheduler = CheckScheduler(
-        partial(
-            machine_collectors,
-            config=settings.checks,
-            credentials_dir=paths.credentials,
-            synthetic=synthetic_inputs(paths, manifest, settings),
-            traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
-        ),
-        services,
-        clock,
-        redact_example,
-        settings.checks.ignores,
+    of_machine = partial(
+        machine_collectors,
+        config=settings.checks,
+        credentials_dir=paths.credentials,
+        synthetic=synthetic_inputs(paths, manifest, settings),
+        traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
     )
+    checks_machine = has_machine_checks(settings, paths)
+
+    def collectors(targets: Sequence[ServiceTarget]) -> Iterator[Collector]:
+        if checks_machine:
+            yield from of_machine(targets)
+        if settings.prometheus:
+            # aiohttp takes a third of a second to import.
+            from engine.server.exporter_checks import exporter_collectors
+
+            yield from exporter_collectors(manifest, settings, checks_machine=checks_machine)
+
+    scheduler = CheckScheduler(collectors, services, clock, redact_example, settings.checks.ignores)
     async with serve_check_socket(paths.checks_socket, scheduler), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(scheduler.run())
-        if evidence is not None and settings.checks.host:
+        if evidence is not None and settings.checks.host and checks_machine:
             evidence.machine = MachineView(lambda: scheduler.report, services)
         try:
             yield scheduler

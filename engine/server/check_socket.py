@@ -34,6 +34,12 @@ MAX_REPORT_BYTES = 4 << 20
 
 
 def has_checks(settings: EngineSettings, paths: DataPaths) -> bool:
+    """Check whether checks run on this machine, on the machine itself or on a Prometheus server's exporters."""
+    reads_exporters = any(it.discovers for it in settings.prometheus) and paths.apart is None
+    return has_machine_checks(settings, paths) or (settings.checks.enabled and reads_exporters)
+
+
+def has_machine_checks(settings: EngineSettings, paths: DataPaths) -> bool:
     """Check whether direct checks run on this machine, because it has services or ``[checks]`` settings."""
     has_trigger = any(it.finding for it in settings.action)
     is_configured = (settings.checks != ChecksConfig() or has_trigger) and paths.apart is None

@@ -483,6 +483,7 @@ class Engine:
                 answered=self._paths.engine_ledger.with_name("answered"),
                 on_line=self._read_line,
                 api=self._change_api.answer,
+                on_release=self._changes.see_release,
             ).run()
             return
         async with serve_span_intake(self._paths, self._tape.take, self._clock):

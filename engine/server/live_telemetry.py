@@ -35,6 +35,7 @@ from engine.telemetry.adapters.health_probe import CheckRunner, UrlCheck
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries
+from engine.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
 from engine.telemetry.adapters.synthetic_probe import SyntheticProbe, entry_service
 from engine.telemetry.environments import EnvironmentFilter
 from engine.telemetry.followed_logs import FollowedLogs
@@ -44,6 +45,7 @@ from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.logs import LineSink
 from engine.telemetry.probe_schedule import RotationSlot
 from engine.telemetry.process_metrics import ProcessSampler
+from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.provenance import DirectSenders
 from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
 from engine.telemetry.samples import Observation, StatusObservation
@@ -89,6 +91,7 @@ class LiveTelemetrySources:
         answered: Path | None = None,
         on_line: LineSink | None = None,
         api: ApiHandler | None = None,
+        on_release: Callable[[ImageRelease, int], None] | None = None,
     ) -> None:
         """Set up the telemetry sources of one process: an agent, a node or the engine.
 
@@ -110,6 +113,7 @@ class LiveTelemetrySources:
             answered: The file that records which URLs were ever healthy.
             on_line: Receives the log lines that are read.
             api: Answers the ingest endpoint's requests about changes. Only the engine has one.
+            on_release: Receives the releases that a Prometheus server shows, each with its time.
         """
         self.intake = Intake()
         """The queue of records that this process fetched itself."""
@@ -129,6 +133,7 @@ class LiveTelemetrySources:
         self._direct, self._direct_with_shared_token = DirectSenders(), DirectSenders()
         self._relays_to = relays_to
         self._api = api
+        self._on_release = on_release
         self._settings = settings
         self._paths = paths
         self._place = place
@@ -184,10 +189,10 @@ class LiveTelemetrySources:
             for command in self._log_commands:
                 tasks.create_task(command.run())
             for server in settings.prometheus:
-                queries = PrometheusQueries(
-                    *(server, self.intake, self._clock, self._fleet_names, self.register)
-                )
-                tasks.create_task(queries.run())
+                inputs = (server, self.intake, self._clock, self._fleet_names, self.register)
+                tasks.create_task(PrometheusQueries(*inputs).run())
+                if server.discovers:
+                    tasks.create_task(DiscoveredMetrics(*inputs, self._on_release).run())
             if settings.doors is not None:
                 tasks.create_task(self._listen())
             if settings.cloudwatch is not None or on_aws(settings.resources):

@@ -1,4 +1,4 @@
-"""The definition of the check for failed services, which only ``inspect`` runs. No I/O."""
+"""The definition of the check for failed services, which ``inspect`` and exporters feed. No I/O."""
 
 from engine.checks.model import Check
 from engine.core.types import FaultKind
@@ -9,8 +9,10 @@ SERVICE_DOWN = Check(
     why="The service's users and the services that call it get errors.",
     condition="The finding is critical if systemd, Docker or supervisord reports that a service has "
     "failed. The finding is a warning if a job has failed or one replica of a service is "
-    "unhealthy. Only the `inspect` command runs this check, because the agents monitor "
-    "each service's state themselves.",
+    "unhealthy. For these orchestrators only the `inspect` command runs this check, because the "
+    "agents monitor each service's state themselves. With `[[prometheus]]`, the finding is also "
+    "critical if kube-state-metrics has shown no ready replica for 1 minute, or a data store's "
+    "exporter has lost its connection for 20 s. Crash loops and missing replicas cause a warning.",
     unit="",
     permission="access to the orchestrator",
     fault=FaultKind.CRASH,

@@ -1,6 +1,11 @@
-"""The list of checks of certificates, multi-step flows and heartbeats. No I/O."""
+"""The list of checks of certificates, multi-step flows, heartbeats and probes. No I/O."""
 
 from engine.checks.model import Check
-from engine.checks.synthetic import certificates, flows, heartbeats
+from engine.checks.synthetic import certificates, flows, heartbeats, probes
 
-CHECKS: tuple[Check, ...] = (*certificates.CHECKS, *flows.CHECKS, *heartbeats.CHECKS)
+CHECKS: tuple[Check, ...] = (
+    *certificates.CHECKS,
+    *flows.CHECKS,
+    *heartbeats.CHECKS,
+    *probes.CHECKS,
+)

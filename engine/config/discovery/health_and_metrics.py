@@ -1,40 +1,42 @@
 """Discovery of local services' health endpoints and of a Prometheus server's metrics.
 
-Only GET requests are sent, and only to addresses on which a service listens. No address is guessed.
+Only read-only requests are sent, and only to addresses on which a service listens. No address is guessed.
 """
 
 import asyncio
+import time
 from collections.abc import Iterable
 from http import HTTPStatus
-from typing import Any
 from urllib.parse import urljoin
 
 import aiohttp
 import msgspec
 
-from engine.config.discovery.prometheus_metrics import (
-    Metrics,
-    choose_service_label,
-    request_metrics,
-)
+from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
-from engine.core.io.command_output import parse_json_output
-from engine.core.io.http_body import read_up_to
+from engine.core.codec import Malformed
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
     kind_of,
     pluralize,
 )
+from engine.remediation.orchestrators.discovery_options import PrometheusAccess
 from engine.remediation.orchestrators.health_checks import COMMON_HEALTH_PATHS, PageResponse
+from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
+from engine.telemetry.adapters.prometheus_discovered import LiveReading
+from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.telemetry.promql.inventory import name_list
 from engine.telemetry.redirects import RequestTarget
+from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["query_best_prometheus", "query_prometheus_metrics", "with_health"]
 
 TIMEOUT_S = 2.0
 MAX_PORTS = 2
 """Common health paths are not tried on a service with more ports, as it is no ordinary web service."""
-MAX_BYTES = 32 << 20
+QUERY_TIMEOUT_S = 10.0
+_NO_ACCESS = PrometheusAccess()
 
 
 async def with_health(services: tuple[DiscoveredService, ...]) -> tuple[DiscoveredService, ...]:
@@ -84,51 +86,53 @@ async def _fetch_with_slash(session: aiohttp.ClientSession, url: str) -> tuple[s
 
 
 async def query_best_prometheus(
-    urls: Iterable[str], services: Iterable[DiscoveredService]
+    urls: Iterable[str],
+    services: Iterable[DiscoveredService],
+    access: PrometheusAccess = _NO_ACCESS,
 ) -> tuple[DiscoveryResult, Metrics]:
     """Query the Prometheus servers at ``urls`` and return the result that covers most services."""
     known = tuple(services)
     names = tuple(it.name for it in known)
     aliases = tuple((it.name, it.aliases) for it in known)
     places = dict.fromkeys(it.rstrip("/") for it in urls)
-    found = await asyncio.gather(*(query_prometheus_metrics(it, names, aliases) for it in places))
-    return max(found, key=lambda it: len(it[1].services))
+    found = await asyncio.gather(
+        *(query_prometheus_metrics(it, names, aliases, access) for it in places)
+    )
+    return max(found, key=lambda it: (len(it[1].services), it[0].answered))
 
 
 async def query_prometheus_metrics(
-    url: str, services: tuple[str, ...], aliases: Iterable[tuple[str, Iterable[str]]] = ()
+    url: str,
+    services: tuple[str, ...],
+    aliases: Iterable[tuple[str, Iterable[str]]] = (),
+    access: PrometheusAccess = _NO_ACCESS,
 ) -> tuple[DiscoveryResult, Metrics]:
-    """Ask the Prometheus server at ``url`` which request metrics it has for ``services``.
+    """Read the Prometheus server at ``url`` as live monitoring of ``services`` would.
 
     Return a status message for the user, and the metrics.
     """
     url = url.rstrip("/")
-    timeout = aiohttp.ClientTimeout(total=2 * TIMEOUT_S)
+    server = PrometheusConfig(url, **msgspec.structs.asdict(access))
     try:
-        async with aiohttp.ClientSession(timeout=timeout) as session:
-            names = request_metrics(await _data(session, f"{url}/api/v1/label/__name__/values"))
-            series = await _data(session, f"{url}/api/v1/series", names[0]) if names else []
-    except (aiohttp.ClientError, TimeoutError, OSError):
-        return DiscoveryResult("prometheus", False, f"{url}: no response"), Metrics(url)
-    except ValueError as error:
-        return DiscoveryResult("prometheus", False, f"{url}: {error}"), Metrics(url)
-    rows = [it for it in series if isinstance(it, dict)]
-    metrics = choose_service_label(url, names, rows, services, aliases)
-    if not metrics.names:
-        return DiscoveryResult(
-            "prometheus", False, f"{url}: no request metrics for these services"
-        ), metrics
-    said = f"{url}: {metrics.names[0]} for {pluralize(len(metrics.services), 'service')}"
+        async with open_session(server, QUERY_TIMEOUT_S) as session:
+            live = LiveReading(server, ServiceNames(services, aliases))
+            reading = await live.current(PrometheusConnection(url, session), time.time())
+    except Malformed as error:
+        said = str(error) if str(error).startswith(url) else f"{url}: {error}"
+        return DiscoveryResult("prometheus", False, _with_flags(said)), Metrics(url)
+    left_out = tuple(map(str, reading.left_out))
+    if not reading.services:
+        said = f"{url}: no metrics for these services"
+        return DiscoveryResult("prometheus", False, said), Metrics(url)
+    metrics = Metrics(
+        url, reading.sources, reading.label, frozenset(reading.services), access, left_out
+    )
+    said = f"{url}: {name_list(metrics.names)} for {pluralize(len(metrics.services), 'service')}"
     return DiscoveryResult("prometheus", True, said), metrics
 
 
-async def _data(session: aiohttp.ClientSession, url: str, match: str = "") -> list[Any]:
-    async with session.get(url, params={"match[]": match} if match else {}) as answer:
-        if answer.status in {401, 403}:
-            raise ValueError("the server requires a token: set token_file in [[prometheus]]")
-        body = await read_up_to(MAX_BYTES, answer.content)
-    found = parse_json_output(body)
-    data = found.get("data") if isinstance(found, dict) else None
-    if not isinstance(data, list):
-        raise ValueError("the response is not from a Prometheus API")
-    return data
+def _with_flags(message: str) -> str:
+    """Replace the settings in an error's fix with the flags of ``connect``."""
+    message = message.replace("Set tenant in [[prometheus]]", "Name it with --prometheus-tenant")
+    message = message.replace("token_file", "--prometheus-token-file")
+    return message.replace("also username", "also --prometheus-username")

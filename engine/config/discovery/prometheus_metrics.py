@@ -1,71 +1,22 @@
-"""Selection of the Prometheus metrics and labels that describe services' requests. No I/O."""
-
-from collections import Counter
-from collections.abc import Iterable, Mapping
+"""What discovery has found on a Prometheus server. No I/O."""
 
 import msgspec
 
-from engine.telemetry.calls.metric_dialects import DIALECTS, CallMetricPart, read
-from engine.telemetry.service_names import ServiceNames
+from engine.remediation.orchestrators.discovery_options import PrometheusAccess
 
-__all__ = ["Metrics", "choose_service_label", "request_metrics"]
-
-LABELS = (
-    "service", "service_name", "app", "application", "job", "deployment", "container", "workload",
-    "exported_service", "exported_job", "destination_service_name",
-)  # fmt: skip
-"""Labels that may contain a service name, most reliable first."""
-MAX_METRICS = 4
+__all__ = ["Metrics"]
 
 
 class Metrics(msgspec.Struct, frozen=True):
-    """The metrics to query from one Prometheus server."""
+    """The data that one Prometheus server has on the discovered services."""
 
     url: str
     names: tuple[str, ...] = ()
+    """The request metrics and exporters that are read."""
     label: str = ""
-    """The label that identifies the service."""
+    """The label that names most services. Empty if the server has nothing to read."""
     services: frozenset[str] = frozenset()
     """The services that the server has data for, by their names in the settings."""
-
-
-def request_metrics(names: Iterable[str]) -> tuple[str, ...]:
-    """Select one request counter, and the matching latency metrics, from a server's metric names."""
-    known = [(series, name) for name in names if (series := read(name)) is not None]
-    calls = [
-        (list(DIALECTS).index(series.name), name)
-        for series, name in known
-        if series.part is CallMetricPart.CALLS
-    ]
-    if not calls:
-        return ()
-    place, first = min(calls)
-    chosen = list(DIALECTS)[place]
-    times = [
-        name
-        for series, name in known
-        if series.part is CallMetricPart.TIME and series.name == chosen
-    ]
-    return (first, *times)[:MAX_METRICS]
-
-
-def choose_service_label(
-    url: str,
-    names: tuple[str, ...],
-    series: Iterable[Mapping[str, str]],
-    services: Iterable[str],
-    aliases: Iterable[tuple[str, Iterable[str]]] = (),
-) -> Metrics:
-    """Return the metrics to query, with the label that matches the most services or aliases."""
-    known = ServiceNames(services, aliases)
-    found: dict[str, set[str]] = {label: set() for label in LABELS}
-    for labels in series:
-        for label in LABELS:
-            service = known.match(labels.get(label, ""))
-            if service is not None:
-                found[label].add(service)
-    counts = Counter({label: len(names) for label, names in found.items() if names})
-    if not counts:
-        return Metrics(url)
-    label = counts.most_common(1)[0][0]
-    return Metrics(url, names, label, frozenset(found[label]))
+    access: PrometheusAccess = PrometheusAccess()
+    left_out: tuple[str, ...] = ()
+    """A sentence for each part of the server's data that is not read."""

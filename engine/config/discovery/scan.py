@@ -22,7 +22,12 @@ from engine.remediation.orchestrators.discovered import (
     DiscoveryResult,
     one_line,
 )
-from engine.remediation.orchestrators.discovery_options import PROMETHEUS, TOOLS, DiscoveryOptions
+from engine.remediation.orchestrators.discovery_options import (
+    PROMETHEUS,
+    TOOLS,
+    DiscoveryOptions,
+    PrometheusAccess,
+)
 from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, discovery_module
 
@@ -59,7 +64,7 @@ async def discover_services(
         services, known, metrics_addresses() if asks else ()
     )
     if asks:
-        told, metrics = await _discover_metrics(where.prometheus, services, watchers)
+        told, metrics = await _discover_metrics(where, services, watchers)
         for looked in told:
             tell(looked)
     from engine.config.discovery.http_endpoints import choose_probe
@@ -141,16 +146,23 @@ async def _with_open_ports(
 
 
 async def _discover_metrics(
-    usual: str, services: tuple[DiscoveredService, ...], watchers: Mapping[str, "MonitoringTool"]
+    where: DiscoveryOptions,
+    services: tuple[DiscoveredService, ...],
+    watchers: Mapping[str, "MonitoringTool"],
 ) -> tuple[list[DiscoveryResult], Metrics]:
     """Return status messages, and the metrics of the Prometheus server that covers most services."""
     from engine.config.discovery.health_and_metrics import query_best_prometheus
     from engine.config.discovery.monitoring_tools import MonitoringTool
 
     others = [url for url, kind in watchers.items() if kind is MonitoringTool.PROMETHEUS]
+    usual, access = where.prometheus, where.prometheus_access
+    is_chosen = usual != PROMETHEUS or access != PrometheusAccess()
     looked, metrics = await query_best_prometheus(
-        [usual] if usual != PROMETHEUS else [*others, usual], services
+        [usual] if is_chosen else [*others, usual], services, access
     )
+    omitted = [
+        DiscoveryResult("prometheus", False, one_line(f"not read. {it}")) for it in metrics.left_out
+    ]
     alerting = [
         DiscoveryResult(
             "alertmanager", True, f"{url}: to forward its alerts, see docs/how-to/operations.md"
@@ -158,7 +170,7 @@ async def _discover_metrics(
         for url, kind in watchers.items()
         if kind is MonitoringTool.ALERTMANAGER
     ]
-    return [looked, *alerting], metrics
+    return [looked, *omitted, *alerting], metrics
 
 
 def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 
+import msgspec
 import tomlkit
 from tomlkit.items import Table
 
@@ -232,16 +233,9 @@ def _names_mode(table: Row | None, mode: str) -> bool:
 
 
 def _prometheus(metrics: Metrics) -> str:
-    rows = (
-        {
-            "metric": name,
-            "promql": f"sum without (instance, pod) ({name})",
-            "service_label": metrics.label,
-        }
-        for name in metrics.names
-    )
-    listed = "".join(f"  {toml(row)},\n" for row in rows)
-    return f"[[prometheus]]\nurl = {toml(metrics.url)}\nquery = [\n{listed}]"
+    head = "[[prometheus]]          # request metrics and exporters are found automatically"
+    values = {"url": metrics.url, **msgspec.structs.asdict(metrics.access)}
+    return "\n".join([head, *(f"{key} = {toml(it)}" for key, it in values.items() if it)])
 
 
 def services_text(

@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from engine.config.discovery.prometheus_metrics import LABELS
 from engine.incidents.backtest.responses import PrometheusSeries
 from engine.telemetry.context import ChangeEvent
+from engine.telemetry.promql.labels import SERVICE
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["STARTED", "Firing", "PastAlert", "alerts_of", "parse_firings", "starts_of"]
@@ -61,7 +61,7 @@ def parse_firings(
 
 
 def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
-    said = (names.match(labels.get(key, "")) for key in (label, *LABELS) if labels.get(key))
+    said = (names.match(labels.get(key, "")) for key in (label, *SERVICE) if labels.get(key))
     places = (names.match_place(labels[key]) for key in ("pod", "instance") if labels.get(key))
     return next(filter(None, (*said, *places)), "")
 

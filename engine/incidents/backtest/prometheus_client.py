@@ -6,7 +6,7 @@ large is split in half. One that still fails is skipped and reported.
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import aiohttp
@@ -14,6 +14,7 @@ import aiohttp
 from engine.core.codec import Malformed
 from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.incidents.backtest import query_plan as questions
+from engine.incidents.backtest.exporter_history import past_findings, past_releases
 from engine.incidents.backtest.query_plan import BacktestQuery, QueryPlan, TimeChunk, split_in_half
 from engine.incidents.backtest.response_cache import (
     IN_HALVES,
@@ -23,16 +24,25 @@ from engine.incidents.backtest.response_cache import (
 )
 from engine.incidents.backtest.responses import (
     PrometheusSeries,
-    error_message_in,
-    names_in,
     series_in,
 )
 from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.context import ChangeEvent
+from engine.telemetry.promql.answers import (
+    TOO_LARGE_STATUSES,
+    QueryRejectedError,
+    QueryTooLargeError,
+    error_message_in,
+    partial_reason,
+    query_error,
+)
+from engine.telemetry.promql.inventory import Inventory, NotPrometheusError, list_metrics
 from engine.telemetry.promql.model import LeftOut, PastFinding
+from engine.telemetry.promql.naming import ServiceNamer
+from engine.telemetry.promql.reading import ServerReading, read_server, telling_metrics
 
-__all__ = ["DownloadedHistory", "download_history"]
+__all__ = ["TOO_LARGE_STATUSES", "DownloadedHistory", "download_history"]
 
 MIN_PAUSE_S = 0.2
 """Minimum pause between queries, for at most five per second.
@@ -41,18 +51,12 @@ The pause is also at least as long as the previous query took.
 """
 TIMEOUT_S = 120.0
 BUSY = frozenset({429, 502})
-TOO_LARGE_STATUSES = frozenset({413, 422, 503, 504})
-"""HTTP statuses for a query that is too large: too long, not executable, or timed out."""
 LOGIN = frozenset({301, 302, 303, 307, 308, 401, 403})
 WAITS_S = (2.0, 10.0, 30.0)
 MAX_RETRY_WAIT_S = 60.0
-
-
-_LOGIN_HINT = "the server may require a login or https; pass a token with --token-file"
-
-
-class _QueryTooLarge(Malformed):
-    """The server could not answer the query, but might answer a smaller one."""
+INSPECTIONS = 4
+"""The labels are inspected at this many times of the period, because services and pods come and go."""
+_LOGIN_HINT = "the server may require a login or https; pass a token with --token-file, or a password with --token-file and --username"
 
 
 class DownloadedHistory(NamedTuple):
@@ -109,12 +113,14 @@ class _RateLimitedClient:
         self._session = session
         self._free_s = 0.0
         self._has_answered = False
+        self.partial_reason = ""
+        """Why one of the answers was partial, if any was."""
 
     async def ask(self, path: str, data: Mapping[str, str | int]) -> bytes:
         """Send one API request and return the response body, retrying while the server is busy.
 
         Raises:
-            _QueryTooLarge: The query is too large to be answered at once.
+            QueryTooLargeError: The query is too large to be answered at once.
             Malformed: The request was rejected, or the server is unreachable.
         """
         answer = _PrometheusResponse(429)
@@ -125,18 +131,21 @@ class _RateLimitedClient:
                 answer = await self._once(path, data)
                 self._has_answered = True
             except TimeoutError:
-                raise _QueryTooLarge(f"{self._url}: no response within {TIMEOUT_S:.0f} s") from None
-            except (aiohttp.ClientError, OSError) as error:
+                raise QueryTooLargeError(
+                    f"{self._url}: no response within {TIMEOUT_S:.0f} s"
+                ) from None
+            except (aiohttp.ClientError, OSError) as failure:
                 # Retry only if the server has responded before, since it may be restarting.
                 if wait_s is None or not self._has_answered:
                     raise Malformed(
-                        f"{self._url}: {error}; check that Prometheus is listening there"
+                        f"{self._url}: {failure}; check that Prometheus is listening there"
                     ) from None
                 answer = _PrometheusResponse(429)
             finally:
                 ended_s = time.monotonic()
                 self._free_s = ended_s + max(MIN_PAUSE_S, ended_s - began_s)
             if answer.status == 200:
+                self.partial_reason = self.partial_reason or partial_reason(answer.body)
                 return answer.body
             if not answer.is_busy or wait_s is None:
                 break
@@ -148,17 +157,16 @@ class _RateLimitedClient:
         if answer.status in LOGIN:
             raise Malformed(f"{self._url} returned status {answer.status}: {_LOGIN_HINT}")
         if answer.status in REFUSALS:
-            raise Malformed(f"{self._url} rejected the request: {REFUSALS[answer.status]}")
-        why = f"{self._url}: {error_message_in(answer.body) or f'status {answer.status}'}"
-        is_too_much = answer.status in TOO_LARGE_STATUSES and not answer.is_busy
-        raise _QueryTooLarge(why) if is_too_much else Malformed(why)
+            raise QueryRejectedError(f"{self._url} rejected the request: {REFUSALS[answer.status]}")
+        error = query_error(self._url, answer.status, answer.body)
+        raise Malformed(str(error)) if answer.is_busy else error
 
     async def _once(self, path: str, data: Mapping[str, str | int]) -> _PrometheusResponse:
         url = f"{self._url}/api/v1/{path}"
-        # The label endpoint supports only GET.
+        # The label endpoints support only GET.
         asked = (
             self._session.get(url, params=data, allow_redirects=False)
-            if path.startswith("label/")
+            if path.startswith("label")
             else self._session.post(url, data=dict(data), allow_redirects=False)
         )
         async with asked as response:
@@ -166,7 +174,7 @@ class _RateLimitedClient:
             async for chunk in response.content.iter_any():
                 body += chunk
                 if len(body) > MAX_RESPONSE_BYTES:
-                    raise _QueryTooLarge(
+                    raise QueryTooLargeError(
                         f"{url}: the response exceeds {MAX_RESPONSE_BYTES >> 20} MiB"
                     )
             after = response.headers.get("Retry-After", "")
@@ -199,59 +207,94 @@ async def download_history(
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
     async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
         asking = _RateLimitedClient(server, session)
-        within = {"start": span.from_s, "end": span.to_s}
-        first = await asking.ask("label/__name__/values", within)
-        try:
-            there = names_in(first)
-        except Malformed:
-            raise Malformed(
-                f"{server.url} did not return a Prometheus response: {_LOGIN_HINT}"
-            ) from None
-        names = questions.relevant_metrics(there)[: questions.MAX_INSPECTED_METRICS]
-        if not there:
-            raise Malformed(
-                f"{server.url} has no samples in the requested time range; look further back "
-                "with --since 90d"
-            )
-        if not names:
-            raise Malformed(
-                f"{server.url} has only metrics of language runtimes and of the "
-                "monitoring stack; use the server that scrapes your services"
-            )
-        span, sample_s = await _available_range(asking, names, span)
-        looked, unlooked = await _discover_labels(asking, names, label, span.to_s)
-        plan = questions.plan_queries(names, looked, span, sample_s, label)
-        plan = plan._replace(beside=questions.auxiliary_queries(there, plan.label, plan.step_s))
-        known, unanswered = await _fetch(asking, plan, kept, told)
-        services = tuple(sorted(known))
-        calls = set[tuple[str, str]]()
-        for promql, caller, callee in questions.calls_queries(there):
-            try:
-                found = [it.metric for it in await asking.at(promql, span.to_s)]
-            except (_QueryTooLarge, JsonLimitExceeded):
-                unanswered["the call graph"] = None
-                continue
-            calls |= {(it.get(caller, ""), it.get(callee, "")) for it in found}
-        own = sorted((a, b) for a, b in calls if a != b and {a, b} <= known)
-        return DownloadedHistory(
-            plan, span, sample_s, services, tuple(own), (*unlooked, *unanswered)
+        inventory = await _list_metrics(asking, server.url, span)
+        span, sample_s = await _available_range(asking, telling_metrics(inventory.names), span)
+        length_s = span.to_s - span.from_s
+        times_s = {span.to_s - it * length_s // INSPECTIONS for it in range(INSPECTIONS)}
+        reading = await read_server(asking, inventory, ServiceNamer(label=label), sorted(times_s))
+        _require_services(reading, label)
+        plan = questions.plan_backtest(reading, span, sample_s)
+        exporters = [kind(reading.fleet) for kind in reading.exporters]
+        of_checks = [
+            BacktestQuery(it.name, reading.with_window(promql, it.anchors, plan.step_s))
+            for it in exporters
+            if (promql := it.promql())
+        ]
+        promql = reading.with_window(reading.release_query, (), plan.step_s)
+        of_releases = [BacktestQuery("image tags", promql)] if promql else []
+        unanswered = await _fetch(asking, plan, (*of_checks, *of_releases), kept, told)
+        calls = await _call_graph(asking, reading, span.to_s, unanswered)
+
+    def answers(asked: BacktestQuery) -> Iterator[list[PrometheusSeries]]:
+        return (it for chunk in plan.stretches for it in kept.series(asked, chunk, plan.step_s))
+
+    by_name = {it.name: it for it in exporters}
+    findings = [
+        found
+        for it in of_checks
+        for found in past_findings(by_name[it.metric], answers(it), span, plan.step_s)
+    ]
+    left_out = list(reading.left_out)
+    if asking.partial_reason:
+        why = f"the server's answers were partial ({asking.partial_reason}), so incidents may be missing"
+        left_out.insert(0, LeftOut("An unknown part of the data", why))
+    return DownloadedHistory(
+        *(plan, span, sample_s, reading.services, calls, tuple(unanswered)),
+        findings=tuple(sorted(findings, key=lambda it: it.from_s)),
+        releases=tuple(
+            found for it in of_releases for found in past_releases(answers(it), reading.namer)
+        ),
+        left_out=tuple(left_out),
+        entries=reading.entries,
+        kinds=tuple(sorted(reading.namer.kinds.items())),
+    )
+
+
+async def _list_metrics(asking: _RateLimitedClient, url: str, span: TimeChunk) -> Inventory:
+    try:
+        inventory = await list_metrics(asking, *span)
+    except NotPrometheusError:
+        raise Malformed(f"{url} did not return a Prometheus response: {_LOGIN_HINT}") from None
+    if not inventory.names:
+        why = asking.partial_reason and f"its answer was partial ({asking.partial_reason})"
+        raise Malformed(
+            f"{url} has no samples in the requested time range; "
+            f"{why or 'look further back with --since 90d'}"
+        )
+    if not telling_metrics(inventory.names):
+        raise Malformed(
+            f"{url} has only metrics of language runtimes and of the "
+            "monitoring stack; use the server that scrapes your services"
+        )
+    return inventory
+
+
+def _require_services(reading: ServerReading, label: str) -> None:
+    """Raise ``Malformed`` if no series has the chosen label, or there is nothing to analyse."""
+    if label and not reading.inventory.present(reading.inventory.rows, [label]):
+        raise Malformed(
+            f"no metric has the label {label!r}; use --label to name the label that "
+            "identifies your services"
+        )
+    if not reading.services and not reading.exporters:
+        raise Malformed(
+            "found no label that identifies services; name one, for example --label service"
         )
 
 
-async def _discover_labels(
-    asking: _RateLimitedClient, names: list[str], label: str, at_s: int
-) -> tuple[list[dict[str, str]], list[str]]:
-    """Return the label sets of the named metrics, and the metrics that are too large to query."""
-    try:
-        found = await asking.at(questions.label_discovery_query(names, label), at_s)
-        return [it.metric for it in found], []
-    except (_QueryTooLarge, JsonLimitExceeded):
-        if len(names) == 1:
-            return [], names
-    middle = len(names) // 2
-    first = await _discover_labels(asking, names[:middle], label, at_s)
-    second = await _discover_labels(asking, names[middle:], label, at_s)
-    return first[0] + second[0], first[1] + second[1]
+async def _call_graph(
+    asking: _RateLimitedClient, reading: ServerReading, at_s: int, unanswered: dict[str, None]
+) -> tuple[tuple[str, str], ...]:
+    """Return the calls that request metrics and traces' service graphs show."""
+    calls, name = set(reading.calls), reading.namer.target
+    for promql, caller, callee in questions.calls_queries(reading.inventory.names):
+        try:
+            found = [it.metric for it in await asking.at(promql, at_s)]
+        except (QueryTooLargeError, JsonLimitExceeded):
+            unanswered["the call graph"] = None
+            continue
+        calls |= {(name(it.get(caller, "")), name(it.get(callee, ""))) for it in found}
+    return tuple(sorted((a, b) for a, b in calls if a and b and a != b))
 
 
 async def _available_range(
@@ -270,6 +313,8 @@ async def _available_range(
         )
     counts = sorted(float(text) for _, text in hours)
     first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
+    # VictoriaMetrics and query frontends move the steps to multiples of their length.
+    last_s = span.to_s if last_s > span.to_s - step_s else last_s
     return TimeChunk(max(span.from_s, first_s), last_s), 3_600 / max(1.0, counts[len(counts) // 2])
 
 
@@ -283,7 +328,7 @@ async def _fetch_single_series(
     try:
         body = await asking.over(promql, stretch, step_s)
         return [value for series in series_in(body) for value in series.values]
-    except (_QueryTooLarge, JsonLimitExceeded):
+    except (QueryTooLargeError, JsonLimitExceeded):
         parts = split_in_half(stretch, step_s)
         if parts is None:
             raise
@@ -297,12 +342,13 @@ async def _fetch_single_series(
 async def _fetch(
     asking: _RateLimitedClient,
     plan: QueryPlan,
+    more: Sequence[BacktestQuery],
     kept: PrometheusResponseCache,
     told: DownloadProgressCallback,
-) -> tuple[set[str], dict[str, None]]:
-    """Fetch all responses that are not cached. Return the services found and the failed queries."""
-    known, unanswered = set[str](), dict[str, None]()
-    left = [(it, stretch) for stretch in plan.stretches for it in (*plan.queries, *plan.beside)]
+) -> dict[str, None]:
+    """Fetch all responses that are not cached, and return the names of the queries that failed."""
+    unanswered, queries = dict[str, None](), (*plan.queries, *plan.beside, *more)
+    left = [(it, stretch) for stretch in plan.stretches for it in queries]
     total, asked_for, took_s = len(left), 0, 0.0
     for done, (asked, stretch) in enumerate(left, 1):
         is_new, began_s = kept.get(asked, stretch, plan.step_s) is None, time.monotonic()
@@ -311,11 +357,8 @@ async def _fetch(
         if is_new:
             asked_for += 1
             took_s += time.monotonic() - began_s
-        if asked in plan.queries:
-            for found in kept.series(asked, stretch, plan.step_s):
-                known |= {it.metric.get(plan.label, "") for it in found}
         told(done, total, took_s / max(1, asked_for) * (total - done))
-    return known - {""}, unanswered
+    return unanswered
 
 
 async def _ensure_cached(
@@ -330,13 +373,15 @@ async def _ensure_cached(
     Return whether the server answered for the whole requested time range.
     """
     body = kept.get(asked, stretch, step_s)
-    # Retry a query that failed in an earlier backtest.
-    if body in (None, LEFT_OUT):
+    # Retry a query that failed, or was answered only in part, in an earlier backtest.
+    if body is None or body == LEFT_OUT or partial_reason(body):
         try:
             body = await asking.over(asked.promql, stretch, step_s)
             series_in(body)
-        except (_QueryTooLarge, JsonLimitExceeded):
+        except (QueryTooLargeError, JsonLimitExceeded):
             body = IN_HALVES if split_in_half(stretch, step_s) else LEFT_OUT
+        except QueryRejectedError:
+            body = LEFT_OUT
         kept.put(asked, stretch, step_s, body)
     if body == IN_HALVES:
         found = [
@@ -344,4 +389,4 @@ async def _ensure_cached(
             for it in split_in_half(stretch, step_s) or ()
         ]
         return all(found)
-    return body != LEFT_OUT
+    return body != LEFT_OUT and not partial_reason(body)

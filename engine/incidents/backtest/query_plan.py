@@ -1,20 +1,15 @@
-"""Planning of the backtest's Prometheus queries: metrics, PromQL and time chunks. No I/O.
-
-One label identifies the service, and each metric is fetched as one series per service. Counters are
-fetched as a rate per second, timers as a mean, and all other metrics unchanged.
-"""
+"""Planning of the backtest's Prometheus queries: their step and their time chunks. No I/O."""
 
 import math
-import re
-from bisect import bisect_right
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.families import MetricCategory, family
-from engine.config.discovery.prometheus_metrics import LABELS, request_metrics
-from engine.core.codec import Malformed
+from engine.telemetry.promql import labels
+from engine.telemetry.promql.answers import Labels
+from engine.telemetry.promql.naming import ServiceNamer, first_value
+from engine.telemetry.promql.reading import ServerReading
+from engine.telemetry.promql.series import SeriesQuery
+from engine.telemetry.promql.syntax import selector, window
 
 __all__ = [
     "ALERTS",
@@ -22,28 +17,14 @@ __all__ = [
     "BacktestQuery",
     "QueryPlan",
     "TimeChunk",
-    "auxiliary_queries",
     "calls_queries",
-    "label_discovery_query",
-    "plan_queries",
-    "relevant_metrics",
+    "plan_backtest",
     "sample_count_query",
     "split_in_half",
 ]
 
-STATUS = (
-    "code", "status", "status_code", "http_status_code", "http_response_status_code", "response_code",
-)  # fmt: skip
-"""Labels that hold an HTTP response status."""
-PEERS = (
-    "peer", "peer_service", "server", "callee", "upstream", "destination_service", "destination_workload",
-    "destination_canonical_service", "server_address", "target_service",
-)  # fmt: skip
-"""Labels that hold the name of the called service."""
-MAX_INSPECTED_METRICS = 200
-"""Maximum number of metrics, most relevant first, whose labels are inspected."""
-MAX_QUERIES = 30
 MAX_SERIES = 1_000
+"""The applications' other metrics are added only up to this number of series."""
 MAX_TOTAL_SAMPLES = 45_000_000
 """Maximum number of samples over all series.
 
@@ -57,31 +38,8 @@ MIN_CHUNK_STEPS = 60
 """A time chunk with fewer steps is not split again. If its query fails, the chunk is skipped."""
 STEPS_S = (60, 120, 300, 600, 900, 1_800, 3_600)
 CHUNK_LENGTHS_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
-_RANGE_PLACEHOLDER = "[over]"
-_NAME = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*", re.ASCII)
-_IGNORED_METRICS = re.compile(
-    r"^(?:ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_|otelcol_|kube_)"
-    r"|(?:_bucket|_created|_info|_timestamp|_timestamp_seconds|_time_seconds|_max_fds|_boot_time)$"
-)
-"""Matches metrics of language runtimes, of the monitoring stack, and others that do not change when a service fails."""
-_ORDER = (
-    MetricCategory.FAILURES,
-    MetricCategory.AVAILABILITY,
-    MetricCategory.LATENCY,
-    MetricCategory.RESOURCE,
-    MetricCategory.TRAFFIC,
-    MetricCategory.ACTIVITY,
-    MetricCategory.UNKNOWN,
-)
-
-
 ALERTS, STARTS = "ALERTS", "started"
-_STARTS = ("process_start_time_seconds", "container_start_time_seconds")
-_CALLS = (
-    ("traces_service_graph_request_total", "client", "server"),
-    ("istio_requests_total", "source_canonical_service", "destination_canonical_service"),
-    ("istio_requests_total", "source_workload", "destination_workload"),
-)
+_CALLS = (("traces_service_graph_request_total", "client", "server"),)
 """Metrics that identify both ends of a call, each with its caller and callee labels."""
 
 
@@ -94,6 +52,20 @@ class BacktestQuery(NamedTuple):
     """Whether the values are per-second rates of a counter."""
     peer: str = ""
     """The label of the called service, if the series are also split by callee."""
+    origin: SeriesQuery | None = None
+    """The query of the server's reading, which names the service of each result."""
+    namer: ServiceNamer | None = None
+    label: str = ""
+    """The label under which ``named`` puts the service."""
+
+    def named(self, row: Labels) -> dict[str, str] | None:
+        """Return a result's labels with its service and callee, or None if the result is not used."""
+        if self.namer is None:
+            return dict(row)
+        if self.origin is None:
+            return _named_alert(row, self.namer, self.label)
+        subject = self.origin.subject_of(row, self.namer)
+        return subject and {self.label: subject[0], self.peer: subject[1]}
 
     @property
     def of_service(self) -> str:
@@ -122,7 +94,7 @@ class QueryPlan(NamedTuple):
     """All the queries of a backtest, with their step and time chunks."""
 
     label: str
-    """The label that identifies the service."""
+    """The label that names most services. Every result has its service under this label."""
     queries: tuple[BacktestQuery, ...]
     step_s: int
     stretches: tuple[TimeChunk, ...]
@@ -132,32 +104,13 @@ class QueryPlan(NamedTuple):
     """Additional queries for firing alerts and service start times."""
 
 
-def relevant_metrics(names: Iterable[str]) -> list[str]:
-    """Return the metric names that may indicate a failure, most relevant first."""
-    known = [it for it in names if _NAME.fullmatch(it) and not _IGNORED_METRICS.search(it)]
-    calls = request_metrics(known)
-    return sorted(known, key=lambda it: (it not in calls, it != "up", _metric_rank(it), it))
-
-
-def _metric_rank(name: str) -> int:
-    return _ORDER.index(family(name).measure)
-
-
 def sample_count_query(names: Sequence[str]) -> str:
     """Return a query for the number of samples per hour, using a metric with few series."""
     name = "up" if "up" in names else names[0]
-    return f"max(count_over_time({name}{_range(3_600)}))"
+    return f"max(count_over_time({selector(name)}{window(3_600)}))"
 
 
-def label_discovery_query(names: Sequence[str], also: str = "") -> str:
-    """Return a query that counts the series of the given metrics by their label values."""
-    labels = ", ".join(
-        dict.fromkeys(["__name__", *([also] if also else []), *LABELS, *STATUS, *PEERS])
-    )
-    return f'count by ({labels}) (last_over_time({{__name__=~"{"|".join(names)}"}}[1h]))'
-
-
-def calls_queries(names: Sequence[str]) -> list[tuple[str, str, str]]:
+def calls_queries(names: Collection[str]) -> list[tuple[str, str, str]]:
     """Return the queries for the call graph, each with its caller and callee labels."""
     return [
         (f"count by ({caller}, {callee}) (last_over_time({name}[1h]))", caller, callee)
@@ -166,152 +119,60 @@ def calls_queries(names: Sequence[str]) -> list[tuple[str, str, str]]:
     ]
 
 
-def plan_queries(
-    names: Sequence[str],
-    looked: Iterable[Mapping[str, str]],
-    span: TimeChunk,
-    sample_s: float,
-    label: str = "",
-) -> QueryPlan:
-    """Choose the Prometheus queries, query step and time chunks for a backtest.
+def plan_backtest(reading: ServerReading, span: TimeChunk, sample_s: float) -> QueryPlan:
+    """Choose the queries, the step and the time chunks, given the scrape interval in seconds."""
+    namer, rows = reading.namer, reading.inventory.rows
+    label = reading.label
 
-    The choice is based on the metric names, the label sets found on those metrics and the scrape
-    interval in seconds.
+    def subjects(query: SeriesQuery) -> set[tuple[str, str, str]]:
+        found = (query.subject_of(it, namer) for it in rows.get(query.source, ()))
+        return {(query.metric, *it) for it in found if it}
 
-    Raises:
-        Malformed: No label identifies the services.
-    """
-    values: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
-    looked = list(looked)
-    for labels in looked:
-        for key, value in labels.items():
-            if value:
-                values[labels.get("__name__", "")][key].add(value)
-    label = label or _best_service_label(values, request_metrics(names))
-    having = [it for it in names if label in values[it]]
-    if not having:
-        raise Malformed(
-            (
-                f"no metric has the label {label!r}; use --label to name the label that "
-                "identifies your services"
-            )
-            if label
-            else "found no label that identifies services; name one, for example --label service"
-        )
-    services = max(1, len(set[str]().union(*(values[it][label] for it in having))))
-    edges = _edges(looked, label)
-    worded = tuple(_queries(having, label, values, edges))
-    sizes = list(
-        accumulate(edges.get(it.metric, services) if it.peer else services for it in worded)
-    )
-    count = min(len(worded), max(3, min(MAX_QUERIES, bisect_right(sizes, MAX_SERIES))))
-    series = sizes[count - 1]
-    step_s = _step(series, span.to_s - span.from_s, sample_s)
-    # The range covers one step plus the preceding sample, so each increase is counted in exactly
-    # one step.
-    over = _range(step_s + sample_s)
+    chosen, signals = list(reading.queries), {it for one in reading.queries for it in subjects(one)}
+    for query in reading.other_queries:
+        if len(signals | subjects(query)) <= MAX_SERIES:
+            chosen.append(query)
+            signals |= subjects(query)
+    series = max(1, len(signals))
+    step_s = choose_step(series, span.to_s - span.from_s, sample_s)
+
+    def planned(query: SeriesQuery) -> BacktestQuery:
+        promql = reading.with_window(query.promql, [query.source], step_s)
+        peer = "callee" if query.peer_keys else ""
+        return BacktestQuery(query.metric, promql, query.is_rate, peer, query, namer, label)
+
+    # The range includes alerts that fired between two steps.
+    firing = f'last_over_time(ALERTS{{alertstate="firing"}}{window(step_s)})'
+    keys = (*namer.service_labels, *labels.REPLICA, *labels.SCOPE, *labels.WORKLOAD)
+    by = reading.inventory.syntax.listed(("alertname", "severity", *keys))
+    alerts = BacktestQuery(ALERTS, f"count by {by} ({firing})", namer=namer, label=label)
     return QueryPlan(
         label,
-        tuple(
-            it._replace(promql=it.promql.replace(_RANGE_PLACEHOLDER, over)) for it in worded[:count]
-        ),
+        tuple(map(planned, chosen)),
         step_s,
-        tuple(_split_into_chunks(span, step_s, series)),
-        len(worded) - count,
+        tuple(split_into_chunks(span, step_s, series)),
+        len(reading.queries) + len(reading.other_queries) - len(chosen),
+        (alerts, *map(planned, reading.start_queries())),
     )
 
 
-def _range(seconds: float) -> str:
-    """Format a PromQL range, 1 ms short because a range includes the samples at both ends."""
-    return f"[{round(1_000 * seconds) - 1}ms]"
+def _named_alert(row: Labels, namer: ServiceNamer, label: str) -> dict[str, str] | None:
+    """Return an alert's labels with the service that it is about, or None outside production."""
+    if namer.objection(row):
+        return None
+    instance = row.get("instance", "")
+    is_of_workload = first_value(row, (*labels.POD, *labels.WORKLOAD))
+    names = (
+        namer.application(row),
+        namer.workload(row) if is_of_workload else "",
+        namer.backend(row, ("exported_service", "service")),
+        *(namer.store_at(instance), namer.target(instance)),
+    )
+    service = next(filter(namer.is_monitored, names), "")
+    return {**row, label: service} if service else dict(row)
 
 
-def _edges(looked: Iterable[Mapping[str, str]], label: str) -> dict[str, int]:
-    """Count the distinct caller-callee pairs of each metric, keyed by its display name."""
-    found: dict[str, set[tuple[str, str]]] = defaultdict(set)
-    for labels in looked:
-        peer = next((labels[it] for it in PEERS if it != label and labels.get(it)), "")
-        if peer and labels.get(label):
-            found[_display_name(labels.get("__name__", ""))].add((labels[label], peer))
-    return {metric: len(pairs) for metric, pairs in found.items()}
-
-
-def _base(name: str) -> str:
-    return name.removesuffix("_sum").removesuffix("_count")
-
-
-def _display_name(name: str) -> str:
-    """Return a metric's display name, adding ``_duration`` to timers that lack it.
-
-    An example of such a timer is ``http_server_requests_seconds``.
-    """
-    base = _base(name)
-    if base == name or not base.endswith("_seconds") or base.endswith("_duration_seconds"):
-        return base
-    return f"{base.removesuffix('_seconds')}_duration_seconds"
-
-
-def _best_service_label(
-    values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]
-) -> str:
-    """Return the Prometheus label that best identifies services: the one with the most values.
-
-    If there are request counters, only their labels are considered.
-    """
-    found = Counter[str]()
-    for name in [it for it in values if it in calls] or list(values):
-        for label in LABELS:
-            found[label] = max(found[label], len(values[name].get(label, ())))
-    best = max(found.values(), default=0)
-    return next((it for it in LABELS if best and found[it] == best), "")
-
-
-def _queries(
-    names: Sequence[str],
-    label: str,
-    values: Mapping[str, Mapping[str, Collection[str]]],
-    edges: Collection[str],
-) -> Iterator[BacktestQuery]:
-    """Yield the candidate PromQL queries for the named metrics.
-
-    Each query has ``_RANGE_PLACEHOLDER`` where its range selector will go.
-    """
-    there, calls = set(names), request_metrics(names)[:1]
-    by, over = f"by ({label})", _RANGE_PLACEHOLDER
-    for name in calls:
-        asked = f"sum {by} (rate({name}{over}))"
-        status = next((it for it in STATUS if it in values[name]), "")
-        if status:
-            # Fill in 0 for a service without a 5xx series, so that its first failure has a
-            # baseline.
-            failed = f'sum {by} (rate({name}{{{status}=~"5.."}}{over}))'
-            yield BacktestQuery("errors", f"{failed} or 0 * {asked}", True)
-        yield BacktestQuery("requests", asked, True)
-    for name in names:
-        base = _base(name)
-        # Split latency by callee, because one slow dependency disappears in the caller's average.
-        is_edge = (
-            _display_name(name) in edges
-            and family(_display_name(name)).measure is MetricCategory.LATENCY
-        )
-        peer = next((it for it in PEERS if is_edge and it != label and values[name][it]), "")
-        by = f"by ({label}, {peer})" if peer else f"by ({label})"
-        if base != name and {f"{base}_sum", f"{base}_count"} <= there:
-            if name.endswith("_sum"):
-                took = f"sum {by} (rate({name}{over}))"
-                yield BacktestQuery(
-                    _display_name(name), f"{took} / sum {by} (rate({base}_count{over}))", peer=peer
-                )
-        elif name.endswith("_total"):
-            if name not in calls:
-                yield BacktestQuery(
-                    name.removesuffix("_total"), f"sum {by} (rate({name}{over}))", True
-                )
-        else:
-            yield BacktestQuery(name, f"avg {by} (last_over_time({name}{over}))", peer=peer)
-
-
-def _step(series: int, span_s: int, sample_s: float) -> int:
+def choose_step(series: int, span_s: int, sample_s: float) -> int:
     """Return the smallest query step, in seconds, that suits the scrape interval and sample limit."""
     fitting = (
         it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MAX_TOTAL_SAMPLES
@@ -319,7 +180,7 @@ def _step(series: int, span_s: int, sample_s: float) -> int:
     return next(fitting, STEPS_S[-1])
 
 
-def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[TimeChunk]:
+def split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[TimeChunk]:
     """Split a time range into chunks that are each small enough for one Prometheus query.
 
     The boundaries are fixed, so that repeated backtests get the same chunks.
@@ -338,17 +199,3 @@ def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[Ti
         last_s = min(from_s + length_s - step_s, span.to_s // step_s * step_s)
         if first_s <= last_s:
             yield TimeChunk(first_s, last_s)
-
-
-def auxiliary_queries(there: Collection[str], label: str, step_s: int) -> tuple[BacktestQuery, ...]:
-    """Return the PromQL queries for firing alerts and for service start times.
-
-    The second query is included only if the server has a start time metric.
-    """
-    starts = next((it for it in _STARTS if it in there), "")
-    # Include alerts that fired between two steps, and drop labels that only distinguish replicas.
-    firing = f'last_over_time(ALERTS{{alertstate="firing"}}{_range(step_s)})'
-    alerts = BacktestQuery(
-        ALERTS, f"count by (alertname, severity, {', '.join(LABELS)}) ({firing})"
-    )
-    return (alerts, *([BacktestQuery(STARTS, f"max by ({label}) ({starts})")] if starts else []))

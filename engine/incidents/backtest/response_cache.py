@@ -14,7 +14,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 from engine.incidents.backtest.query_plan import BacktestQuery, TimeChunk, split_in_half
-from engine.incidents.backtest.responses import PrometheusSeries, series_in
+from engine.incidents.backtest.responses import PrometheusSeries, named_series, series_in
 
 __all__ = ["IN_HALVES", "LEFT_OUT", "PrometheusResponseCache"]
 
@@ -111,4 +111,4 @@ class PrometheusResponseCache:
             for half in split_in_half(stretch, step_s) or ():
                 yield from self.series(asked, half, step_s)
         elif body != LEFT_OUT:
-            yield series_in(body)
+            yield named_series(asked, series_in(body))

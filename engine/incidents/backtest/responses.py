@@ -8,21 +8,27 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.incidents.backtest.query_plan import BacktestQuery, TimeChunk
+from engine.telemetry.promql.answers import (
+    MAX_JSON_VALUES,
+    error_message_in,
+    names_in,
+    number,
+    plain_labels,
+)
 
 __all__ = [
+    "MAX_JSON_VALUES",
     "PrometheusSeries",
     "SampleGrid",
     "build_sample_grid",
     "error_message_in",
+    "named_series",
     "names_in",
     "series_in",
 ]
 
-MAX_JSON_VALUES = 6_000_000
-"""Maximum number of JSON values in a response: three for each sample that a time chunk may hold."""
 MAX_NAME_LENGTH = 200
 
 
@@ -41,14 +47,6 @@ class _Matrix(msgspec.Struct):
     data: _Data
 
 
-class _Names(msgspec.Struct):
-    data: list[str]
-
-
-class _ErrorResponse(msgspec.Struct):
-    error: str = ""
-
-
 def series_in(body: bytes) -> list[PrometheusSeries]:
     """Parse the time series in a query response.
 
@@ -58,21 +56,10 @@ def series_in(body: bytes) -> list[PrometheusSeries]:
     return bounded_json.read(body, _Matrix, MAX_JSON_VALUES).data.result
 
 
-def names_in(body: bytes) -> list[str]:
-    """Parse a response that lists the values of a label.
-
-    Raises:
-        Malformed: The body is not such a list.
-    """
-    return bounded_json.read(body, _Names, MAX_JSON_VALUES).data
-
-
-def error_message_in(body: bytes) -> str:
-    """Return the server's error message in a response, or an empty string."""
-    try:
-        return bounded_json.read(body, _ErrorResponse, MAX_JSON_VALUES).error[:300]
-    except Malformed:
-        return ""
+def named_series(asked: BacktestQuery, found: Iterable[PrometheusSeries]) -> list[PrometheusSeries]:
+    """Return the results of a query that are used, each with the labels of its service."""
+    named = ((asked.named(plain_labels(it.metric)), it.values) for it in found)
+    return [PrometheusSeries(labels, values) for labels, values in named if labels is not None]
 
 
 class SampleGrid(NamedTuple):
@@ -102,31 +89,42 @@ def build_sample_grid(
 ) -> SampleGrid:
     """Arrange the query results for one time range in a matrix of series by time step.
 
-    Series that name no service are skipped.
+    Series that name no service are skipped. If several queries give one metric of a service, each
+    step has the value of the first query that has one.
     """
     times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
-    places, rows = dict[tuple[str, str], int](), list[NDArray[np.float64]]()
+    rows = dict[tuple[str, str], NDArray[np.float64]]()
     for asked, found in answers:
+        parts = dict[tuple[str, str], list[PrometheusSeries]]()
         for series in found:
             peer = series.metric.get(asked.peer, "")[:MAX_NAME_LENGTH]
-            metric = f"{asked.metric}.to.{peer}" if peer else asked.metric
             service = series.metric.get(label, "")
-            if not 0 < len(service) <= MAX_NAME_LENGTH:
-                continue
-            place = places.setdefault((service, metric), len(rows))
-            if place == len(rows):
-                rows.append(np.full(len(times_s), np.nan))
-            row = rows[place]
-            for at_s, text in series.values:
-                step, value = round((at_s - stretch.from_s) / step_s), _number(text)
-                if 0 <= step < len(row) and math.isfinite(value):
-                    row[step] = value
-    values = np.vstack(rows) if rows else np.zeros((0, len(times_s)))
-    return SampleGrid(tuple(places), times_s, values)
+            if 0 < len(service) <= MAX_NAME_LENGTH:
+                metric = f"{asked.metric}.to.{peer}" if peer else asked.metric
+                parts.setdefault((service, metric), []).append(series)
+        for signal, own in parts.items():
+            row = _combined(asked, own, times_s, step_s)
+            rows[signal] = (
+                np.where(np.isnan(rows[signal]), row, rows[signal]) if signal in rows else row
+            )
+    values = np.vstack(list(rows.values())) if rows else np.zeros((0, len(times_s)))
+    return SampleGrid(tuple(rows), times_s, values)
 
 
-def _number(text: str) -> float:
-    try:
-        return float(text)
-    except ValueError:
-        return math.nan
+def _combined(
+    asked: BacktestQuery,
+    found: Sequence[PrometheusSeries],
+    times_s: NDArray[np.float64],
+    step_s: int,
+) -> NDArray[np.float64]:
+    """Return one row for the series of one service, such as those of its pods."""
+    steps, from_s = dict[int, list[float]](), float(times_s[0])
+    for series in found:
+        for at_s, text in series.values:
+            step, value = round((at_s - from_s) / step_s), number(text)
+            if 0 <= step < len(times_s) and not math.isnan(value):
+                steps.setdefault(step, []).append(value)
+    combine = asked.origin.combined if asked.origin else max
+    row = np.full(len(times_s), np.nan)
+    row[list(steps)] = [it[0] if len(it) == 1 else combine(it) for it in steps.values()]
+    return row

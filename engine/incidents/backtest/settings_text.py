@@ -146,6 +146,9 @@ class SuggestedFleet(NamedTuple):
     """The services that were restarted without harm, with their restart counts."""
     limits: Sequence[SuggestedLimit] = ()
     tenant: str = ""
+    username: str = ""
+    label: str = ""
+    """The label that the user has chosen to identify services, if any."""
 
 
 def settings_text(fleet: SuggestedFleet, plan: QueryPlan) -> str:
@@ -164,16 +167,16 @@ def _metrics(fleet: SuggestedFleet, plan: QueryPlan) -> Iterator[str]:
         yield f"token_file = {toml(fleet.token_file)}"
     if fleet.tenant:
         yield f"tenant = {toml(fleet.tenant)}"
-    yield "query = ["
-    for it in plan.queries:
-        row = {
-            "metric": it.metric, "promql": it.of_service, "service_label": plan.label, "kind": "gauge",
-        }  # fmt: skip
-        times = next((count for name, count in fleet.noisy.items() if _is_of(name, it.metric)), 0)
-        if times:
-            yield f"  # would have paged {times} times with no real alert, page or restart nearby:"
-        yield f"  {'# ' if times else ''}{toml(row)},"
-    yield "]\n"
+    if fleet.username:
+        yield f"username = {toml(fleet.username)}"
+    if fleet.label:
+        yield f"service_label = {toml(fleet.label)}"
+    ignored = [
+        f"  {toml(metric)}, # would have paged {times} times with no real alert, page or restart nearby\n"
+        for metric in dict.fromkeys(it.metric for it in plan.queries)
+        if (times := next((n for name, n in fleet.noisy.items() if _is_of(name, metric)), 0))
+    ]
+    yield f"ignore = [\n{''.join(ignored)}]\n" if ignored else ""
 
 
 def _is_of(signal: str, metric: str) -> bool:

@@ -4,7 +4,7 @@ import msgspec
 
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
-__all__ = ["PROMETHEUS", "TOOLS", "DiscoveryOptions", "KubeContext"]
+__all__ = ["PROMETHEUS", "TOOLS", "DiscoveryOptions", "KubeContext", "PrometheusAccess"]
 
 TOOLS = (*ORCHESTRATORS, "prometheus")
 PROMETHEUS = "http://127.0.0.1:9090"
@@ -32,6 +32,14 @@ class KubeContext(msgspec.Struct, frozen=True):
         return f"{self.name} at {self.server} as {self.user or 'nobody'}"
 
 
+class PrometheusAccess(msgspec.Struct, frozen=True):
+    """The tenant and the credentials for a Prometheus server, named as in ``[[prometheus]]``."""
+
+    tenant: str = ""
+    username: str = ""
+    token_file: str = ""
+
+
 class DiscoveryOptions(msgspec.Struct, frozen=True):
     """Where to discover services. Omitted options use their default locations."""
 
@@ -44,3 +52,5 @@ class DiscoveryOptions(msgspec.Struct, frozen=True):
     """The Kubernetes context. Without one, Kubernetes is skipped."""
     namespaces: tuple[str, ...] = ()
     """The Kubernetes namespaces to search. If empty, all readable ones are searched."""
+    prometheus_access: PrometheusAccess = PrometheusAccess()
+    """Sent only to the server in ``prometheus``."""

@@ -6,8 +6,10 @@ where its last response ended, so nothing is read twice and gaps are backfilled,
 """
 
 import asyncio
+import base64
 import math
 import re
+from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -24,6 +26,12 @@ from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig, Query
 from engine.telemetry.adapters.series import Unusable, series_name
 from engine.telemetry.namespaces import namespace_of
+from engine.telemetry.promql.answers import (
+    QueryRejectedError,
+    QueryTooLargeError,
+    partial_reason,
+    query_error,
+)
 from engine.telemetry.records import MAX_NAME, Batch, MetricPoint
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.source_register import SourceRegister
@@ -36,11 +44,15 @@ MAX_BACK_S = 600.0
 REMEDY = "narrow the query, for example with sum by (service) (…)"
 TIMEOUT_S = 10.0
 REFUSALS = {
-    401: "a token is required; set token_file",
+    401: "a token is required; set token_file, and also username for basic authentication",
     403: "the token is not authorized; check token_file",
-    404: "/api/v1/query_range was not found; check that the URL is a Prometheus server",
+    404: "/api/v1/query_range was not found; check that the URL is a Prometheus server. "
+    "Mimir's ends with /prometheus, and a VictoriaMetrics cluster's with /select/0/prometheus",
 }
 MAX_REFUSAL_BYTES = 4096
+VICTORIA_METRICS_DELAY_S = 30.0
+"""VictoriaMetrics drops or copies the points of the last 30 s (``-search.latencyOffset``)."""
+_VICTORIA_METRICS_HEADER = "X-Server-Hostname"
 _NO_TENANT = re.compile(rb"no org ?id|x-scope-orgid|no tenant", re.IGNORECASE)
 
 
@@ -83,7 +95,7 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
             "instead of matrix"
         )
     points: list[MetricPoint] = []
-    rejected, why, warning = 0, "", ""
+    rejected, why, warning = 0, "", partial_warning(body)
     with gc_paused():
         for row in answer.data.result:
             try:
@@ -96,6 +108,12 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
             row.values.clear()  # Free the decoded values to save memory.
     points.sort(key=lambda point: point.t)
     return Batch(tuple(points), rejected, why, warning=warning)
+
+
+def partial_warning(body: bytes) -> str:
+    """Return a warning if an answer is partial, or else an empty string."""
+    reason = partial_reason(body)
+    return reason and f"the server's answer is partial, so failures may be missed: {reason}"
 
 
 def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[MetricPoint]:
@@ -145,13 +163,11 @@ class PrometheusQueries:
         }
         self._asked_to: dict[Query, float] = {}
         """For each query, the time up to which results have been received."""
+        self._delay_s = server.delay_s or 0.0
 
     async def run(self) -> None:
         """Run all Prometheus queries once per polling interval, until cancelled."""
-        timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
-        async with aiohttp.ClientSession(
-            timeout=timeout, headers=headers_of(self._server)
-        ) as session:
+        async with open_session(self._server) as session:
             while True:
                 for query in self._server.query:
                     await self.ask(session, query)
@@ -161,7 +177,7 @@ class PrometheusQueries:
         """Run ``query`` for the time since its last successful response."""
         step = self._server.step_s
         # Prometheus evaluates at start, start + step, …, so aligned ranges join without gaps.
-        end = math.floor(self._clock.unix_ms() / 1_000 / step) * step
+        end = math.floor((self._clock.unix_ms() / 1_000 - self._delay_s) / step) * step
         start = max(self._asked_to.get(query, end - step) + step, end - MAX_BACK_S)
         if start > end:
             return
@@ -176,6 +192,11 @@ class PrometheusQueries:
                     why = await refusal_reason(response)
                     raise Malformed(f"{self._server.url} rejected the query: {why}")
                 body = await read_limited_body(response, MAX_ANSWER_BYTES)
+                is_delayed = _VICTORIA_METRICS_HEADER in response.headers
+            if is_delayed and self._server.delay_s is None and not self._delay_s:
+                self._delay_s = VICTORIA_METRICS_DELAY_S
+                await self.ask(session, query)
+                return
             # Parsing the largest response takes a second, so use a thread.
             batch = await asyncio.to_thread(read, body, query, self._names)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
@@ -185,13 +206,62 @@ class PrometheusQueries:
             return
         if not batch.records and not batch.rejected:
             self._sources[query].fail(
-                f"{query.promql}: the query returned no series; check its spelling"
+                f"{query.promql}: the query returned no series; "
+                + (batch.warning or "check its spelling, or set delay_s if samples arrive late")
             )
         if self._intake.offer(batch):
             self.answers += 1
             if batch.records or batch.rejected:
                 self._sources[query].took(batch, self._clock.unix_ms(), self._names)
             self._asked_to[query] = end
+
+
+class PrometheusConnection:
+    """Sends single requests to the HTTP API of one server, without retries."""
+
+    def __init__(self, url: str, session: aiohttp.ClientSession) -> None:
+        """Use a ``session`` that has the headers from ``headers_of``."""
+        self._url, self._session = url.rstrip("/"), session
+
+    async def ask(self, path: str, data: Mapping[str, str | int]) -> bytes:
+        """Send a request to ``/api/v1/PATH`` and return the body of the response.
+
+        Raises:
+            Malformed: The server is unreachable or has rejected the request.
+        """
+        url, shown = f"{self._url}/api/v1/{path}", mask_url_passwords(self._url)
+        # The label endpoints support only GET.
+        asked = (
+            self._session.get(url, params=data, allow_redirects=False)
+            if path.startswith("label")
+            else self._session.post(url, data=dict(data), allow_redirects=False)
+        )
+        try:
+            async with asked as response:
+                if response.status in REFUSALS:
+                    kind = QueryRejectedError if response.status == 404 else Malformed
+                    raise kind(f"{shown}: {await refusal_reason(response)}")
+                try:
+                    body = await read_limited_body(response, MAX_ANSWER_BYTES)
+                except Malformed as error:
+                    raise QueryTooLargeError(f"{shown}: {error}") from None
+        except (aiohttp.ClientError, TimeoutError, OSError):
+            raise Malformed(f"{shown}: no response") from None
+        if response.status == 503:
+            raise Malformed(f"{shown}: the server is unavailable (status 503)")
+        if response.status != 200:
+            raise query_error(shown, response.status, body)
+        return body
+
+
+def open_session(server: PrometheusConfig, timeout_s: float = TIMEOUT_S) -> aiohttp.ClientSession:
+    """Return an HTTP session with the tenant and the credentials for ``server``.
+
+    Raises:
+        Malformed: The token file cannot be used.
+    """
+    timeout = aiohttp.ClientTimeout(total=timeout_s)
+    return aiohttp.ClientSession(timeout=timeout, headers=headers_of(server))
 
 
 def headers_of(server: PrometheusConfig) -> dict[str, str]:
@@ -207,7 +277,9 @@ def headers_of(server: PrometheusConfig) -> dict[str, str]:
                 f"[[prometheus]]: {mask_url_passwords(server.url)} has both a login in its URL and "
                 "a token_file. Remove one of them."
             )
-        headers["Authorization"] = f"Bearer {read_token(Path(server.token_file), is_ours=False)}"
+        token = read_token(Path(server.token_file), is_ours=False)
+        login = base64.b64encode(f"{server.username}:{token}".encode()).decode()
+        headers["Authorization"] = f"Basic {login}" if server.username else f"Bearer {token}"
     return headers
 
 

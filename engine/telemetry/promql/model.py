@@ -4,10 +4,14 @@ from typing import NamedTuple
 
 from engine.checks.model import CheckFinding
 
-REQUESTS, ERRORS, LATENCY = "requests", "errors", "latency_seconds"
+REQUESTS, ERRORS, LATENCY = "requests", "errors", "request_duration_seconds"
 """The names of a service's request rate, failure rate and mean latency, whichever library reports them."""
-CLIENT_ERRORS, CLIENT_LATENCY = "client_errors", "client_latency_seconds"
-"""The failure rate and mean latency of a service's calls. A series adds ``.to.CALLEE`` to the name."""
+CLIENT_REQUESTS, CLIENT_ERRORS = "client_requests", "client_errors"
+CLIENT_LATENCY = "client_duration_seconds"
+"""The same for a service's calls. The name of a series continues with ``.to.CALLEE``."""
+INGRESS_REQUESTS, INGRESS_ERRORS = "ingress_requests", "ingress_errors"
+"""A service's requests and failures as its proxy counts them, which continues while the service is down."""
+UP, MEMORY, CPU, CONNECTIONS = "up", "memory_bytes", "cpu_cores", "connections"
 
 
 class LeftOut(NamedTuple):

@@ -8,15 +8,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from engine._compat.kept.prometheus_metrics import choose_service_label, request_metrics
 from engine.cli import connect
 from engine.config.discovery import scan
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.open_ports import with_open_ports
-from engine.config.discovery.prometheus_metrics import (
-    Metrics,
-    choose_service_label,
-    request_metrics,
-)
+from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.scan import _with_unique_names
 from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
 from engine.config.discovery.settings_text import (
@@ -177,7 +174,7 @@ def test_the_engine_can_read_the_written_file_whatever_the_service_names(tmp_pat
     assert len(manifest.call) == 1
     assert rules.in_words() == "low observe, medium observe, high observe"
     assert settings.log[0].format == "json"
-    assert settings.prometheus[0].query[0].service_label == "job"
+    assert settings.prometheus[0].discovers
     assert settings.doors is not None
     assert settings.doors.port == 4400
 

@@ -68,6 +68,7 @@ async def serve() -> AsyncIterator[Serve]:
 
         application = web.Application()
         application.router.add_get("/{path:.*}", answer)
+        application.router.add_post("/api/v1/query", answer)
         server = TestServer(application)
         await server.start_server()
         running.append(server)
@@ -229,7 +230,8 @@ async def test_the_prometheus_server_that_knows_the_services_is_chosen(
     names = '{"data":["http_requests_total"]}'
     pages = {
         "/api/v1/label/__name__/values": names,
-        "/api/v1/series": '{"data":[{"job":"bookings-api"}]}',
+        "/api/v1/query": '{"data":{"result":[{"value":[0,"40"],"metric":'
+        '{"__name__":"http_requests_total","job":"bookings-api"}}]}}',
     }
     known, other = await serve("m", pages), await serve("o", {"/api/v1/series": '{"data":[]}'})
     api = DiscoveredService(name="api", place="p", resource={}, aliases=("bookings-api",))

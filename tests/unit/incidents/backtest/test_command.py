@@ -189,7 +189,7 @@ def test_the_settings_that_it_writes_are_read_by_the_engine(shop, tmp_path):
     assert ask(shop, "--settings", "shop.toml") == 0
     settings, manifest, _ = read_settings(tmp_path / "shop.toml")
     assert [it.name for it in manifest.service] == list(SERVICES)
-    assert {it.metric for it in settings.prometheus[0].query} == {"errors", "requests", "up"}
+    assert settings.prometheus[0].discovers
     assert manifest.objective.availability_permille == 995
 
 

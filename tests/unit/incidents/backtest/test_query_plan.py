@@ -1,12 +1,10 @@
 import pytest
 
+from engine._compat.kept.backtest_queries import auxiliary_queries, plan_queries, relevant_metrics
 from engine.core.codec import Malformed
 from engine.incidents.backtest.query_plan import (
     MAX_POINTS_PER_SERIES,
     TimeChunk,
-    auxiliary_queries,
-    plan_queries,
-    relevant_metrics,
     split_in_half,
 )
 

@@ -1,0 +1,1 @@
+"""Conversion of exporters' metrics into the readings that the direct checks evaluate."""
