@@ -41,6 +41,8 @@ REREAD_S = 600.0
 RETRY_S = 60.0
 """The same while some monitored service may still be missing, as just after the server's start."""
 YOUNG_READINGS = 3
+YOUNG_INTERVAL_S = 150.0
+"""A longer sample interval usually means that a target is too new to have more samples."""
 LOOK_BACK_S = 900
 SLOW_STEP_S = 60.0
 """The polling interval of the metrics that do not count requests."""
@@ -77,6 +79,11 @@ class LiveReading:
         """
         old = self._reading
         is_settled = old is not None and old.queries and self._count >= YOUNG_READINGS
+        if (
+            old is not None
+            and max(old.inventory.intervals_s.values(), default=0) > YOUNG_INTERVAL_S
+        ):
+            is_settled = False
         if old is not None and 0 <= now_s - self._read_s < (REREAD_S if is_settled else RETRY_S):
             return old
         at_s = self.query_time(now_s)
@@ -218,9 +225,8 @@ def metric_points(
         if metric in (_SERVER[0], _CLIENT[0]):
             names = _CLIENT if peer else _SERVER
             rates = [values.get((service, peer, it)) for it in names[1:3]]
-            if peer or metric == _SERVER[0]:
-                for name, rate in _call_rates(names[3], peer, value, rates):
-                    yield MetricPoint(now_s, service, name, rate * passed_s, MetricKind.DELTA)
+            for name, rate in _call_rates(names[3], peer, value, rates):
+                yield MetricPoint(now_s, service, name, rate * passed_s, MetricKind.DELTA)
 
 
 def _call_rates(

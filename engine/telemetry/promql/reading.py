@@ -366,8 +366,6 @@ class ServerReading:
             "the label instance names the prober, not the target",
             "Probes of the jobs ",
         )  # fmt: skip
-        if not self.release_query:
-            self.left_out.append(LeftOut("Releases", "no metric has an image tag or a version"))
 
 
 def _scrape_target(row: Labels) -> tuple[str, str]:
