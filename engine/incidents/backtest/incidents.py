@@ -55,6 +55,8 @@ MAX_SYMPTOMS = 8
 RISK_CHECKS = frozenset({"memory.limit", "memory.host", "cpu.steal", "host.clock"})
 """The checks whose critical findings can last for days without harm, and so do not page alone."""
 _FAILURE_COUNTER = re.compile(r"(?<![a-z])(?:errors?|fail(?:ed|ures?)?|exceptions?)(?![a-z])")
+_OPENING = re.compile(r"^In the last [^,]+, |^On \S+: (?=The )|(?:^|(?<=: ))(The|An?)(?= )")
+"""Matches the words of a finding that are dropped or lose their capital inside a sentence."""
 _ORDER = tuple(SymptomKind)
 
 
@@ -299,7 +301,7 @@ def _summary(lead: Symptom, group: _Group) -> str:
     if direct is not None and lead.kind is SymptomKind.FINDING:
         return as_sentence(direct.text)
     if direct is not None:
-        cause = direct.text
+        cause = _OPENING.sub(lambda it: (it[1] or "").lower(), direct.text)
     elif clues:
         cause = next((it.text for it in clues if it.text != harm), "")
         cause = cause or "no dependency with metrics deviated"
@@ -310,7 +312,7 @@ def _summary(lead: Symptom, group: _Group) -> str:
         cause = "no evidence singles out a cause"
         if len(roots) > 1:
             cause = f"{join_names(sorted(roots))} deviated together, and {cause}"
-    return as_sentence(f"{harm}: {cause}")
+    return as_sentence(f"{harm}; {cause}")
 
 
 def _failed_requests(history: FleetHistory, lead: Symptom, group: _Group) -> int:

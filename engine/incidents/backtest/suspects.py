@@ -75,6 +75,8 @@ OUTAGE_CHECKS = frozenset(
 """The checks whose critical findings mean that their subject does not work."""
 _VIEWS = (EvidenceKind.FAILURES, EvidenceKind.TIME, EvidenceKind.CALLS, EvidenceKind.RESOURCE)
 VIEW_SHARE = 0.15
+SIMILAR_SHARE = 0.8
+"""Two measurements are alike if the smaller is at least this share of the larger."""
 SAME_TIME_STEPS = 2
 """Scrapes are not aligned, so an effect can show this many steps before its cause."""
 _HARMFUL = (SymptomKind.ERRORS, SymptomKind.LATENCY, SymptomKind.COUNTER)
@@ -269,16 +271,40 @@ class _Case:
             # Each caller dilutes a failure with its other requests, so the source deviates most.
             largest = max(other.value - other.usual for other in roots if other.kind is it.kind)
             size = (it.value - it.usual) / largest if largest > 0 else 1.0
-            points = (1 + 2 * size + (it.since_s <= first_s)) * (1 if it.page_s else 0.5)
+            points = 1 + 2 * size + (it.since_s <= first_s)
+            if any(self._may_call_unseen(it, other) for other in roots):
+                points -= 1
+            points *= 1 if it.page_s else 0.5
             kind = EvidenceKind.TIME if it.kind is SymptomKind.LATENCY else EvidenceKind.FAILURES
             yield Clue(it.service, points, kind, describe_symptom(it), it.metric)
         for it in self._calls:
             if it.callee not in self.victims:
-                yield Clue(it.callee, CALL_POINTS, EvidenceKind.CALLS, describe_symptom(it))
+                # Whether a caller measures its calls says nothing new about a service that deviates.
+                is_known = any(by.service == it.callee and by.page_s for by in roots)
+                yield Clue(
+                    it.callee,
+                    0.0 if is_known else CALL_POINTS,
+                    EvidenceKind.CALLS,
+                    describe_symptom(it),
+                )
         for it in self._symptoms:
             if it.kind is SymptomKind.SILENT:
                 points = SILENCE_POINTS * self._relevance(it.service)
                 yield Clue(it.service, points, EvidenceKind.SILENT, describe_symptom(it))
+
+    def _may_call_unseen(self, symptom: Symptom, other: Symptom) -> bool:
+        """Check whether a service's unmeasured calls probably lead to another deviating service."""
+        history = self._history
+        if symptom.service in history.callees or other.kind is not symptom.kind or not other.page_s:
+            return False
+        if other.value - other.usual < SIMILAR_SHARE * (symptom.value - symptom.usual):
+            return False
+        # A service that is no entry and has no known caller is called by one with unmeasured calls.
+        called = {it for callees in history.callees.values() for it in callees} | history.entries
+        if symptom.service in called and other.service not in called:
+            return True
+        # A caller's latency includes that of its dependency, so the dependency is usually faster.
+        return symptom.kind is SymptomKind.LATENCY and other.usual < SIMILAR_SHARE * symptom.usual
 
     def _of_findings(self) -> Iterator[Clue]:
         history = self._history

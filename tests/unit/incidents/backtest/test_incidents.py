@@ -215,3 +215,11 @@ def test_a_daily_job_that_ends_early_is_not_a_collapse_of_traffic(shop):
     for day in range(5):
         shop.demand[day * DAY + 200 : day * DAY + (275 if day == 3 else 290)] += 200
     assert pages(shop) == []
+
+
+@pytest.mark.parametrize(("signal", "value"), [("failing", 0.4), ("seconds", 2.0)])
+def test_a_dependency_behind_unmeasured_calls_is_blamed(signal, value):
+    shop = Shop(4, calls={"front": {"payments": 0.5}, "payments": {"fraud": 1.0}, "fraud": {}})
+    getattr(shop, signal)["fraud"][FAULT] = value
+    found = find_incidents(replace(shop.history(), calls=(("front", "payments"),)), ()).incidents
+    assert [suspect(it) for it in found if it.is_call] == ["fraud"]
