@@ -16,8 +16,9 @@ MAX_TEMPLATES = 20_000
 MAX_SHOWN = 25
 MAX_SHOWN_PER_SERVICE = 8
 """One service with a long stack trace must not hide the only line of another."""
-MAX_TRACES = 3
-TRACE_LINES = 10
+MAX_TRACES = 2
+TRACE_LINES = 28
+"""Enough to reach the application's own frame from inside a library."""
 MAX_STOPPED = 5
 MIN_REPEATS = 3
 RECENT_S = 15
@@ -75,14 +76,16 @@ class LogPatterns:
         text = self._query.contains.casefold()
         found = [key for key, it in self._counts.items() if it.during and text in key[2].casefold()]
         shown = self._selected(found, period)
-        traces = 0
+        traces: set[tuple[str, ...]] = {()}
         for key in shown:
             lines.append(self._line(key, period))
             example = example_of(key[0], key[2])
             if example is not None and example.at_ms <= self._query.to_ms:
                 lines.append(f"    example at {clock_time(example.at_ms)}: {example.line}")
-                if example.trace and (traces := traces + 1) <= MAX_TRACES:
-                    lines += [f"      {it}" for it in shortened_trace(example.trace, TRACE_LINES)]
+                trace = shortened_trace(example.trace, TRACE_LINES)
+                if trace not in traces and len(traces) <= MAX_TRACES:
+                    traces.add(trace)
+                    lines += [f"      {it}" for it in trace]
         if text and not found:
             missing.append("No pattern has this text. Numbers, paths and quoted text are masked.")
         if more := len(found) - len(shown):

@@ -99,7 +99,7 @@ def brief_lines(brief: IncidentBrief) -> Iterator[str]:
         # The change tool has the diff, without the values of environment variables.
         *(("Evidence", it) for it in brief.evidence if not it.startswith("Diff: ")),
         *(("Changed", it) for it in brief.what_changed),
-        *(("Fix", it.text) for it in brief.fix),
+        *(("Fix (proposed or applied)", it.text) for it in brief.fix),
         *((f"Note by {it.author}", it.text) for it in brief.notes),
     ]
     yield from (f"{label}: {text}" for label, text in facts if text)
