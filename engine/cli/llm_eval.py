@@ -153,17 +153,15 @@ def _summary(results: "Sequence[CaseResult]") -> str:
     counts, total = Counter(it.outcome for it in results), len(results)
     records = [it.investigation for it in results]
     missed = [it for it in results if not it.agents_correct]
+    explained = sum(it.outcome == "correct" for it in missed)
     lines = [
         "",
         (
             f"Correct: {counts['correct']} of {total}. Wrong: {counts['wrong']}. No cause found: "
             f"{counts['no cause']}. No valid report: {counts['no report']}."
         ),
-        (
-            f"The agents' own final diagnosis, by the same test: {total - len(missed)} of {total}. "
-            f"Of the other {len(missed)}, the model explained "
-            f"{sum(it.outcome == 'correct' for it in missed)}."
-        ),
+        f"The agents' own final diagnosis, by the same test: {total - len(missed)} of {total}."
+        + (f" Of the other {len(missed)}, the model explained {explained}." if missed else ""),
         (
             f"Used: {sum(it.tokens for it in records):,} tokens, "
             f"${sum(it.cost_usd for it in records):.4f}, "

@@ -52,10 +52,12 @@ _TO_TYPE = re.compile(
     re.IGNORECASE,
 )
 _UNMISTAKABLE = re.compile(
-    r"(?:[\w./-]{1,80}[ \t]+){1,4}(?:--?[A-Za-z][\w-]*|\|[ \t]*(?:sudo|\w{0,4}sh|python\d?)\b|&&).*"
-    rf"|\$\([^)\n]*\)|\b(?:sudo|[\w.-]{{1,40}}(?:ctl|-cli))[ \t]+\w{_REST}"
+    r"(?:\S{1,200}[ \t]+){1,4}(?:\|[ \t]*(?:sudo|\w{0,4}sh|python\d?)\b|&&).*"  # a chain
+    rf"|\$\([^)\n]*\)|\bsudo[ \t]+\w{_REST}"
+    rf"|\b[\w.-]{{1,40}}(?:ctl|-cli)[ \t]+(?:-|{_COMMAND_VERBS.replace(' ', '|')})\b{_REST}"
+    rf"|(?<![\w/=.-])[a-z]\w{{1,20}}(?<!flag)(?<!option)[ \t]+-[A-Za-z]{{1,3}}[ \t]+[^\s=]{_REST}"  # rm -rf X
 )
-"""Matches only syntax that a description of a fault does not have, unlike paths, SQL and ``key=value``."""
+"""Matches only syntax that a description of a fault does not need, unlike paths, SQL and long options."""
 _ARTICLES = frozenset({"a", "an", "the", "this", "that", "each", "every", "any", "one"})
 _NO_NAMES = frozenset(_FUNCTION_WORDS.split())
 
@@ -76,7 +78,10 @@ def without_commands(text: str) -> str:
 
 def without_shell_syntax(text: str) -> str:
     """Return ``text`` with unmistakable shell commands replaced by ``MASK``. Paths and SQL remain."""
-    return _UNMISTAKABLE.sub(MASK, text)
+    text = _UNMISTAKABLE.sub(MASK, text)
+    return _TO_TYPE.sub(
+        lambda it: it[0].replace(it["what"], MASK) if _SHELL.search(it["what"]) else it[0], text
+    )
 
 
 def _command_spans(text: str) -> list[tuple[int, int]]:

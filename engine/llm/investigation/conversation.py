@@ -77,8 +77,9 @@ class Conversation:
         while closing < MAX_CLOSING_TURNS and len(self._rejected) < MAX_REJECTED_REPORTS:
             self._stop_reason = self._stop_reason or self._reason_to_stop(wasted)
             closing += bool(self._stop_reason)
-            note = instructions.REPORT_NOW if self._stop_reason else ""
-            message, calls = await self._take_turn(self._read_tools, note)
+            if self._stop_reason:
+                self._transcript.instruct(instructions.REPORT_NOW)
+            message, calls = await self._take_turn(self._read_tools)
             # A report cannot cite a result that the model requests in the same turn.
             seen, responses, accepted = dict(self._results), [], None
             for call in calls:
@@ -89,10 +90,11 @@ class Conversation:
                 else:
                     accepted, response = self._check(call, seen)
                     responses.append(response)
-            self._transcript.add(message, responses, "" if calls else instructions.USE_TOOLS)
+            self._transcript.add(message, responses)
             if accepted is not None:
                 return accepted
             if not calls:
+                self._transcript.instruct(instructions.USE_TOOLS)
                 self._progress.add_step(self._name, "", note="replied without calling a tool")
             wasted += len(self._results) == len(seen)
         raise AttemptFailedError(self._rejected[-1] if self._rejected else self._stop_reason)
@@ -106,7 +108,8 @@ class Conversation:
         names = {it.name for it in self._proposal_tools}
         tools, self._stop_reason = [*self._read_tools, *self._proposal_tools], ""
         for _ in range(MAX_CLOSING_TURNS + 1 if names else 0):
-            message, calls = await self._take_turn(tools, instructions.MAY_PROPOSE)
+            self._transcript.instruct(instructions.MAY_PROPOSE)
+            message, calls = await self._take_turn(tools)
             if not message.calls:
                 break
             responses, has_tried = [], False
@@ -119,29 +122,29 @@ class Conversation:
                 if result_id:
                     return displayable(f"{call.text[:MAX_STEP_CHARACTERS]}: {_body(text)}")
                 responses.append(CallResponse("The call failed.", text))
-            self._transcript.add(message, responses, "")
+            self._transcript.add(message, responses)
         return ""
 
     def _reason_to_stop(self, wasted: int) -> str:
         if wasted >= MAX_WASTED_TURNS:
             return f"the model made no progress in {wasted} turns"
-        setting = self._progress.nearest_limit(self._turn(self._read_tools, ""), self._model.price)
+        setting = self._progress.nearest_limit(self._turn(self._read_tools), self._model.price)
         if len(self._made) >= self._progress.config.max_steps:
             setting = "max_steps"
         if setting:
             self._progress.add_step(self._name, "", note=f"asked to report because of {setting}")
         return setting and f"no report within the limit; raise {setting} in [llm.investigation]"
 
-    def _turn(self, tools: Sequence[ToolSpec], note: str) -> Turn:
-        messages = self._transcript.messages(note)
+    def _turn(self, tools: Sequence[ToolSpec]) -> Turn:
+        messages = self._transcript.messages()
         return Turn(self._id, self._system, messages, (*tools, REPORT_TOOL), MAX_REPLY_TOKENS)
 
     async def _take_turn(
-        self, tools: Sequence[ToolSpec], note: str
+        self, tools: Sequence[ToolSpec]
     ) -> tuple[AssistantMessage, list[ParsedCall]]:
         record = self._progress.record
         while True:
-            turn = self._turn(tools, note)
+            turn = self._turn(tools)
             if not self._progress.has_tokens_for(turn):
                 raise AttemptFailedError(
                     "the next step could exceed the token limit; raise max_tokens in "

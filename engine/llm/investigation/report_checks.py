@@ -101,8 +101,8 @@ def _problems(
         yield "the blamed service is not in the cited results", f"check {report.service[:80]!r}"
     yield from _number_problems(report.conclusion, f"{cited} {task}")
     step = report.next_step.replace("`", "")
-    if _LINK.search(step) or any(commands_in(step)):
-        yield "the next step contains a command or a link", "describe it in plain words"
+    if found := [*_LINK.findall(step), *commands_in(step)]:
+        yield "the next step contains a command or a link", f"reword {found[0][:60]!r}"
 
 
 def _citation_problems(

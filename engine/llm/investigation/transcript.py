@@ -65,9 +65,11 @@ class Transcript:
         self._task = task
         self._fence = fence
         self._earlier = earlier
-        self._exchanges: list[tuple[AssistantMessage, Sequence[CallResponse], str]] = []
+        self._exchanges: list[tuple[AssistantMessage, Sequence[CallResponse]]] = []
         self._result_characters = MAX_RESULT_CHARACTERS
         self._call_ids: set[str] = set()
+        self._instructions: dict[int, str] = {}
+        """Later instructions, by the number of exchanges before them."""
 
     def parse(self, message: AssistantMessage) -> tuple[AssistantMessage, list[ParsedCall]]:
         """Return ``message`` in a form that a provider accepts back, and its decoded calls."""
@@ -91,21 +93,28 @@ class Transcript:
         text = message.text if calls or message.text.strip() else "(no reply)"
         return AssistantMessage(text, tuple(calls), message.provider_data), parsed
 
-    def add(self, message: AssistantMessage, responses: Sequence[CallResponse], note: str) -> None:
-        """Add a parsed message of the model, the responses to its calls, and a closing instruction."""
-        self._exchanges.append((message, responses, note))
+    def add(self, message: AssistantMessage, responses: Sequence[CallResponse]) -> None:
+        """Add a parsed message of the model, and the responses to its calls."""
+        self._exchanges.append((message, responses))
+
+    def instruct(self, instruction: str) -> None:
+        """Append an instruction to the newest message."""
+        self._instructions[len(self._exchanges)] = instruction
 
     def shorten(self) -> bool:
         """Halve the length of the results. Return False if they are already as short as is useful."""
-        lengths = [len(it.data) for _, responses, _ in self._exchanges for it in responses]
+        lengths = [len(it.data) for _, responses in self._exchanges for it in responses]
         longest = max((*lengths, *(len(it.text) for it in self._earlier)), default=0)
         self._result_characters = min(longest, self._result_characters) // 2
         return self._result_characters >= MIN_RESULT_CHARACTERS
 
-    def messages(self, last_note: str = "") -> tuple[ChatMessage, ...]:
-        """Return the messages for the next turn. ``last_note`` is an instruction for that turn only."""
-        found: list[ChatMessage] = [UserMessage(self._opening())]
-        for message, responses, note in self._exchanges:
+    def messages(self) -> tuple[ChatMessage, ...]:
+        """Return the messages for the next turn. Only ``shorten`` changes those that were sent before."""
+        found: list[ChatMessage] = [
+            UserMessage(_joined(self._opening(), self._instructions.get(0, "")))
+        ]
+        for number, (message, responses) in enumerate(self._exchanges, 1):
+            note = self._instructions.get(number, "")
             texts = [_joined(it.instruction, self._data(it.data)) for it in responses]
             found.append(message)
             if message.calls:
@@ -115,7 +124,7 @@ class Transcript:
                 found.append(ToolMessage(tuple(ToolResponse(a.id, b) for a, b in pairs)))
             else:
                 found.append(UserMessage(_joined(*texts, note)))
-        return (*found[:-1], _with_note(found[-1], last_note))
+        return tuple(found)
 
     def _opening(self) -> str:
         if not self._earlier:
@@ -130,13 +139,6 @@ class Transcript:
         if len(text) > limit:
             text = f"{text[:limit]}\n[shortened; narrow the call to see the rest]"
         return fenced(text, self._fence) if text else ""
-
-
-def _with_note(message: ChatMessage, note: str) -> ChatMessage:
-    if isinstance(message, ToolMessage):
-        *first, last = message.responses
-        return ToolMessage((*first, ToolResponse(last.call_id, _joined(last.text, note))))
-    return UserMessage(_joined(message.text, note))
 
 
 def _joined(*texts: str) -> str:

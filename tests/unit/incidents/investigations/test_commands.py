@@ -29,6 +29,7 @@ from engine.incidents.opinions.store import InvestigationStore
 from engine.incidents.proposals.client import LOOP_CLIENT, client_key_file
 from engine.llm.investigation.record import InvestigationStatus
 from engine.server.investigation_queue import run_in_process
+from engine.stream.remote_queries import remote_query_error
 from tests.tool_model_server import Call, Seen, ToolModelServer, tool_model_server
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
@@ -239,3 +240,11 @@ def test_an_archive_cannot_write_outside_its_directory(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="outside"):
         unpack_recording(tmp_path / "bad.tar.xz", tmp_path / "target")
     assert not (tmp_path / "outside").exists()
+
+
+def test_a_remote_operator_can_request_an_investigation_but_cannot_name_a_file() -> None:
+    command = ("incident", "investigate", "7")
+
+    assert not remote_query_error((*command, "--fallback-model", "--background"))
+    assert remote_query_error((*command, "--llm", "other.toml"))
+    assert remote_query_error((*command, "--queued", "1"))
