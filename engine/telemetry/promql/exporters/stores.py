@@ -92,7 +92,7 @@ class StoreChecks(ExporterChecks):
             found += history.outage.apply(outage, now_ms, once=False)
             if is_up:
                 history.was_up = True
-                limit = values.get("limit", 0)
+                limit = values.get("limit", 0) - values.get("reserved", 0)
                 history.was_crowded = values.get("used", 0) >= connections.HIGH_SHARE * limit > 0
                 found += self._findings(store, reading, history, now_ms)
         return found
