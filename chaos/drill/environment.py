@@ -20,9 +20,8 @@ from typing import NamedTuple
 
 import structlog
 
-from chaos.drill.shop_settings import write_shop_settings
 from chaos.fleet.small_disk import unmount_below
-from chaos.fleet.supervisor_socket import supervisor_socket
+from engine.config.loader import demo_settings_file
 from engine.consensus.cluster.bootstrap import publish_key
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import PROBE
@@ -144,7 +143,7 @@ class DrillEnvironment:
         return await self.fleet.wait()
 
     async def start(self) -> None:
-        """Start the fleet, discover its services, start the swarm, and wait for the fleet's endpoints.
+        """Start the fleet and the swarm, and wait for the fleet's endpoints.
 
         Raises:
             EnvironmentFailure: The fleet exited or did not start in time.
@@ -161,8 +160,7 @@ class DrillEnvironment:
             )
         deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
         if self.with_swarm:
-            await self._wait_for(supervisor_socket(self.paths.fleet), deadline)
-            await write_shop_settings(self.paths)
+            await self._wait_for(demo_settings_file(self.paths), deadline)
             argv = [sys.executable, str(PROJECT / "main.py"), "engine"]
             argv += ["--run-dir", str(self.paths.root), "--agents", str(self.size)]
             if self.traitor is not None:

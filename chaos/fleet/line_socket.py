@@ -7,9 +7,9 @@ import secrets
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from chaos.fleet.repair_client import MAX_LINE_BYTES
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES
 
 LineHandler = Callable[[bytes], Awaitable[bytes]]
 REQUEST_TIMEOUT_S = 5.0

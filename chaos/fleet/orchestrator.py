@@ -17,15 +17,18 @@ from chaos.fleet.fault_socket import FaultHandler, FaultManager, ShopFaultTarget
 from chaos.fleet.hosts_file import ShopHostsFile, hosts_path
 from chaos.fleet.line_socket import LineServer
 from chaos.fleet.outputs import open_output
+from chaos.fleet.parameter_files import ShopParameterFiles
 from chaos.fleet.process import ForkedShopProcess, fork_module
 from chaos.fleet.repair_socket import RepairJournal, ShopRepairService, handle_repair_request
 from chaos.fleet.responders import BaselineResponders
 from chaos.fleet.service_manager import STARTUP_TIMEOUT_S, ShopServiceManager
+from chaos.fleet.shop_settings import write_shop_settings
 from chaos.fleet.small_disk import unmount_below
 from chaos.fleet.supervisor_socket import ShopSupervisor
 from chaos.fleet.traffic import ShopTrafficController, load_log_paths
 from chaos.fleet.wiring import LOOPBACK, ReservedPorts, Wiring, build_wiring, wiring_path
 from engine.checks.datastores.read.credentials import save_account
+from engine.config.loader import demo_settings_file
 from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     Manifest,
@@ -60,6 +63,7 @@ class ShopOrchestrator:
         self._manifest = manifest
         self._wiring: Wiring = build_wiring(manifest, self._ports)
         paths.endpoints.unlink(missing_ok=True)
+        demo_settings_file(paths).unlink(missing_ok=True)
         for stale in (*paths.fleet.glob("orders-*.log"), *load_log_paths(paths), paths.probe_log):
             stale.unlink(missing_ok=True)
         ShopHostsFile(hosts_path(paths.fleet)).write(service.name for service in manifest.service)
@@ -76,6 +80,7 @@ class ShopOrchestrator:
         self._journal = RepairJournal(paths.fleet / "repairs.jsonl")
         self._repairs = ShopRepairService(self.floor, self._journal)
         self._supervisor = ShopSupervisor(self.floor, paths.fleet, self._clock)
+        self._parameters = ShopParameterFiles(self.floor, paths.fleet)
         self._sockets: list[LineServer] = []
         self._proxy: ForkedShopProcess | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -93,7 +98,7 @@ class ShopOrchestrator:
         self._drills.ended_with_fleet()
         # Start in parallel, so that the fork server loads its libraries while initdb runs.
         await asyncio.gather(
-            self._start_postgres(), self._start_others(rate, seed), self._supervisor.listen()
+            self._start_postgres(), self._start_others(rate, seed), self._start_supervisor()
         )
         self._supervisor.is_starting = False
         if not await self._customers.ready(STARTUP_TIMEOUT_S):
@@ -105,8 +110,12 @@ class ShopOrchestrator:
         endpoints = msgspec.json.format(msgspec.json.encode(self._endpoints()))
         replace_file(self._paths.endpoints, endpoints)
 
+    async def _start_supervisor(self) -> None:
+        await self._supervisor.listen()
+        await write_shop_settings(self._paths, self._endpoints(), self._parameters)
+
     async def _look_after(self) -> None:
-        watching = (self._responders, self.floor.keeper, self.floor.instances)
+        watching = (self._responders, self.floor.keeper, self.floor.instances, self._parameters)
         await asyncio.gather(*(it.watch() for it in watching))
 
     async def _start_postgres(self) -> None:

@@ -1,4 +1,4 @@
-"""Server for the Unix socket through which the actuator runs remediation actions on the demo shop.
+"""Server for the Unix socket through which scripts and tests, but not the agents, act on the demo shop.
 
 An action runs only if its precondition holds, and at most once per idempotency key. The intent is
 written to disk before an action and the outcome after it. After a crash, an action with an intent
@@ -13,10 +13,10 @@ import msgspec
 
 from chaos.fleet.executor import ShopActionExecutor
 from chaos.fleet.line_socket import LineServer
+from chaos.fleet.repair_client import RepairAnswer, RepairRequest, RepairVerb
 from chaos.fleet.service_manager import ShopServiceManager
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import OutcomeKind, Repair
-from engine.remediation.actuator.fleet_executor import RepairAnswer, RepairRequest, RepairVerb
 
 
 class RepairJournalEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

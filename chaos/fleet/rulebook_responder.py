@@ -53,7 +53,7 @@ class RulebookResponder:
             await self._work()
 
     async def _work(self) -> None:
-        from engine.telemetry.collector import Collector  # Only drills of this responder need it.
+        from chaos.fleet.collector import Collector  # Only drills of this responder need it.
 
         window, rulebook = SlidingWindow(self._manifest), Rulebook(self._manifest)
         endpoints = read_endpoints(self._paths.endpoints)

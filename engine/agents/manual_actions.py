@@ -27,7 +27,6 @@ from engine.core.lifecycle import ON_DEMAND
 from engine.core.types import (
     EndSession,
     FaultKind,
-    FlushCache,
     Hypothesis,
     PlanRequested,
     Policy,
@@ -113,8 +112,6 @@ def possible_actions(service: ServiceName, window: SlidingWindow, now_ms: int) -
             yield RestartService(service, status.generation)
         if allows_rollback(window, service):
             yield from rollback_actions(status, window.manifest)
-        if window.awaits_all and status.dial(RuntimeParameterKind.CACHE_MB) is not None:
-            yield FlushCache(service, status.generation)  # Only the demo shop supports it.
     for trigger in spec.commands if spec is not None else ():
         yield RunCommand(service, trigger.name, trigger.binding, trigger.has_undo)
     for actions in (session_actions, certificate_actions, disk_actions, replica_actions):

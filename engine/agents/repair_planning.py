@@ -239,11 +239,9 @@ def _remedies(
             return [EndSession(service, it.session, it.started_ms) for it in longest[:1]]
         case FaultKind.USED_UP:
             of_run: list[Repair] = [*back, restart] if changed else [restart]
-            # Only the demo shop can flush a cache, and its stores are never restarted for this.
+            # The demo shop's stores are never restarted for this.
             is_told = window.awaits_all and _is_store(service, manifest)
-            return _remedies_for_exhaustion(
-                status, [] if is_told else of_run, may_empty=window.awaits_all
-            )
+            return _remedies_for_exhaustion(status, [] if is_told else of_run)
         case FaultKind.OVERLOADED:
             more = _adjustments_for(status, RuntimeParameterKind.REPLICAS, lapses_s=SCALED_S)
             less = [
@@ -270,10 +268,8 @@ def _is_store(service: ServiceName, manifest: Manifest) -> bool:
     return spec is not None and spec.stateful
 
 
-def _remedies_for_exhaustion(
-    status: ServiceStatus, of_run: list[Repair], *, may_empty: bool
-) -> list[Repair]:
-    """Return the fixes for an exhausted resource: end a session, or enlarge or flush a cache.
+def _remedies_for_exhaustion(status: ServiceStatus, of_run: list[Repair]) -> list[Repair]:
+    """Return the fixes for an exhausted resource: end a session, or enlarge a cache.
 
     If neither a session nor a cache is responsible, return the given actions that replace the
     process (``of_run``).
@@ -283,9 +279,7 @@ def _remedies_for_exhaustion(
         return [EndSession(status.name, it.session, it.started_ms) for it in holders[:1]]
     if status.generation is None or not any(it.is_full for it in status.dials):
         return of_run  # The log is checked earlier, and a resource that only an operator can free is escalated.
-    larger = _adjustments_for(status, RuntimeParameterKind.CACHE_MB)
-    # Flush last: the cache would fill again, and all its entries would be requested at once.
-    return [*larger, FlushCache(status.name, status.generation)] if may_empty else larger
+    return _adjustments_for(status, RuntimeParameterKind.CACHE_MB)
 
 
 def _adjustments_for(

@@ -59,9 +59,8 @@ def has_retrying_caller(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether a caller of ``service`` retries, so an overload may be a retry storm."""
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     statuses = [window.status(caller) for caller in callers]
-    return any(
-        it is not None and it.dial(RuntimeParameterKind.RETRIES) is not None for it in statuses
-    )
+    retries = [it.dial(RuntimeParameterKind.RETRIES) for it in statuses if it is not None]
+    return any(it is not None and it.now != "0" for it in retries)
 
 
 def _degraded_share(series: LinkSeries, now_ms: int) -> float:

@@ -9,7 +9,7 @@ from engine.agents.orchestrator_findings import has_failing_replica
 from engine.agents.routes import DEGRADED_SHARE, RECENT_MS, REMEMBERED_MS, removable_replicas
 from engine.analysis.diagnosis.internal_state import ServiceInternals
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.types import MAX_TEXT, FaultKind, RuntimeParameterKind, ServiceName, SignalKind
+from engine.core.types import MAX_TEXT, FaultKind, RuntimeParameterKind, ServiceName
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
@@ -45,7 +45,7 @@ def internal_state(
         waiting=max((it.waiting for it in status.blockers), default=0),
         is_full=any(it.is_full for it in status.dials)
         or any(not it.waiting for it in status.blockers)
-        or any(it.kind is SignalKind.FILES and it.used >= it.limit for it in status.uses)
+        or window.is_out_of_files(service, now_ms)
         or bool(used_up),
         full_by_check=next(iter(used_up), ""),
         # Retries caused by lost responses are not an overload.

@@ -18,20 +18,19 @@ from engine.agents.probe_evidence import (
     starting_services,
 )
 from engine.agents.statement_log import StatementFile
-from engine.config.loader import settings_of
+from engine.config.loader import EngineSettings, settings_of
 from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import (
     check_key,
     publish_key_for_bootstrap,
-    wait_for_file,
     wait_for_genesis,
     wait_s,
 )
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.evidence import ByzantineEvidence
@@ -70,7 +69,6 @@ from engine.server.agent_successor import wait_for_takeover
 from engine.server.demo_telemetry import collect_demo
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
-from engine.telemetry.collector import Collector
 from engine.telemetry.samples import Observation
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -308,12 +306,11 @@ class Agent:
 
     async def _collect(self) -> None:
         """Collect telemetry until cancelled. Each agent polls at a different point in the polling period."""
-        settings = self._settings
-        if settings is not None:
-            # Import lazily: demo agents do not need the ingest endpoints and must restart quickly.
-            from engine.server.live_telemetry import LiveTelemetrySources
+        # Import lazily: a restarted agent must rejoin the consensus quickly.
+        from engine.server.live_telemetry import LiveTelemetrySources
 
-            await LiveTelemetrySources(
+        def sources_for(settings: EngineSettings) -> LiveTelemetrySources:
+            return LiveTelemetrySources(
                 settings,
                 self._paths,
                 self._place,
@@ -325,15 +322,12 @@ class Agent:
                 in_question=self._in_question,
                 agents=self._n,
                 answered=self._folder / "answered",
-            ).run()
-            return
-        await wait_for_file(self._paths.endpoints)
-        endpoints = read_endpoints(self._paths.endpoints)
-        phase_ms = 1000 * self._place // self._n
-        collector = Collector(
-            endpoints, self._council.manifest, self._window, self._clock, phase_ms
-        )
-        await collect_demo(collector, self._paths, self._see, self._clock, self._in_question)
+            )
+
+        if self._settings is not None:
+            await sources_for(self._settings).run()
+        else:
+            await collect_demo(self._paths, sources_for, self._window, self._clock)
 
     def _see_here(self, seen: Observation) -> None:
         """Add an observation from this agent's own machine to its sliding window of recent telemetry."""
@@ -363,8 +357,7 @@ class Agent:
                 continue
             now = self._now()
             self._say_accusations()
-            # The demo's collector writes to the window directly, so the schedule does not see it.
-            if self._council.open_incidents or self._settings is None:
+            if self._council.open_incidents:
                 self._schedule.wake(now.monotonic_ms, ATTENTION_MS)
             if not self._schedule.take_turn(now.monotonic_ms):
                 continue

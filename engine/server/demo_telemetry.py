@@ -1,33 +1,37 @@
 """Collects the demo shop's telemetry for an agent or the engine."""
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable
+from typing import TYPE_CHECKING
 
-from engine.config.loader import demo_settings_of
+from engine.config.loader import EngineSettings, demo_settings_of
+from engine.consensus.cluster.bootstrap import wait_for_file
+from engine.consensus.cluster.fleet_manifest import read_endpoints
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
-from engine.server.change_socket import follow_changes
-from engine.server.check_socket import follow_checks
-from engine.telemetry.collector import Collector
-from engine.telemetry.samples import Observation
-from engine.telemetry.source_register import SourceRegister
+from engine.telemetry.shop_counters import CounterScraper
+from engine.telemetry.sliding_window import SlidingWindow
+
+if TYPE_CHECKING:
+    from engine.server.live_telemetry import LiveTelemetrySources
+
+INTERVAL_MS = 1_000
+"""Time between two health checks and process readings. A drill lasts only a minute."""
 
 
 async def collect_demo(
-    collector: Collector,
     paths: DataPaths,
-    see: Callable[[Observation], None],
+    sources_for: Callable[[EngineSettings], "LiveTelemetrySources"],
+    window: SlidingWindow,
     clock: Clock,
-    suspects: Callable[[], Collection[str]],
 ) -> None:
-    """Scrape the shop, and pass the actuator's check and change reports to ``see``, until cancelled.
-
-    While any service is suspected (``suspects``), the checks collect more detailed data.
-    """
+    """Wait for the shop, then run the sources in its settings and scrape its call counters, until cancelled."""
+    await wait_for_file(paths.endpoints)
+    endpoints = read_endpoints(paths.endpoints)
+    sources = sources_for(demo_settings_of(paths) or EngineSettings())
+    counters = CounterScraper(
+        endpoints, window.manifest, sources.see, window.own_time, clock, sources.phase_ms
+    )
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(collector.run())
-        if demo_settings_of(paths) is not None:
-            tasks.create_task(follow_changes(paths.changes_socket, see, clock))
-            tasks.create_task(
-                follow_checks(paths.checks_socket, see, clock, SourceRegister(), suspects)
-            )
+        tasks.create_task(sources.run(INTERVAL_MS))
+        tasks.create_task(counters.run())

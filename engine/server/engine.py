@@ -32,7 +32,7 @@ from engine.consensus.bus.nats import NatsBus
 from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.byzantine_evidence import evidence_of, make_evidence_checker
@@ -119,7 +119,6 @@ from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.state import Health, ScreenState
 from engine.stream.wire import Lane, LaneEvent
 from engine.telemetry.buffer import TelemetryBuffer
-from engine.telemetry.collector import Collector
 from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import ChecksObservation, Observation
@@ -462,45 +461,34 @@ class Engine:
         return named | starting_services(self._window, self._clock.unix_ms())
 
     async def _collect(self) -> None:
-        settings = self._settings
         self._places.await_all()
-        if settings is not None:
-            place = self._council.genesis.n
-            await LiveTelemetrySources(
-                settings,
-                self._paths,
-                place,
-                "engine",
-                self._see,
-                self._clock,
-                self._tape.take,
-                self._council.manifest,
-                self._remember,
-                relays_to=place,
-                register=self._register,
-                in_question=self._in_question,
-                agents=place,
-                answered=self._paths.engine_ledger.with_name("answered"),
-                on_line=self._read_line,
-                api=self._change_api.answer,
-                on_release=self._changes.see_release,
-            ).run()
+        if self._settings is not None:
+            await self._sources_for(self._settings).run()
             return
         async with serve_span_intake(self._paths, self._tape.take, self._clock):
-            await bootstrap.wait_for_file(self._paths.endpoints)
-            endpoints = read_endpoints(self._paths.endpoints)
-            collector = Collector(
-                endpoints,
-                self._council.manifest,
-                self._window,
-                self._clock,
-                phase_ms=500,
-                on_seen=self._see_in_demo,
-                on_line=self._read_line,
-            )
-            await collect_demo(
-                collector, self._paths, self._see_elsewhere, self._clock, self._in_question
-            )
+            await collect_demo(self._paths, self._sources_for, self._window, self._clock)
+
+    def _sources_for(self, settings: EngineSettings) -> LiveTelemetrySources:
+        place = self._council.genesis.n
+        return LiveTelemetrySources(
+            settings,
+            self._paths,
+            place,
+            "engine",
+            self._see,
+            self._clock,
+            self._tape.take,
+            self._council.manifest,
+            self._remember,
+            relays_to=place,
+            register=self._register,
+            in_question=self._in_question,
+            agents=place,
+            answered=self._paths.engine_ledger.with_name("answered"),
+            on_line=self._read_line,
+            api=self._change_api.answer,
+            on_release=self._changes.see_release,
+        )
 
     def _read_line(self, service: str, level: str, template: str, text: str, stack: str) -> None:
         self._incident_logs.add(service, level, template, text, stack)
@@ -518,10 +506,6 @@ class Engine:
         self._changes.see(seen)
         if isinstance(seen, ChecksObservation):
             self._findings.see(seen.report)
-
-    def _see_in_demo(self, seen: Observation) -> None:
-        self._tape.see(seen)
-        self._changes.see(seen)
 
     def _remember(self, record: MetricPoint | TraceSpan) -> None:
         self._window.remember(record)

@@ -1,4 +1,4 @@
-"""Runs all telemetry sources that the settings define, for one process that monitors a real fleet.
+"""Runs all telemetry sources that the settings define, for one process that monitors a fleet.
 
 Each agent has its own sources: it polls on its own schedule and listens on its own port. Most
 senders support only one address, so the engine copies what arrives there to all agents, which mark
@@ -44,7 +44,7 @@ from engine.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.logs import LineSink
 from engine.telemetry.probe_schedule import RotationSlot
-from engine.telemetry.process_metrics import ProcessSampler
+from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
 from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.provenance import DirectSenders
 from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
@@ -138,7 +138,11 @@ class LiveTelemetrySources:
         self._paths = paths
         self._place = place
         self._process = process
-        self._see = see
+        self.see = see
+        """The callback that receives each observation."""
+        self.phase_ms = 1_000 * place // ((agents or settings.agents) + 1)
+        """This process's polling offset within each second."""
+        self._sample_every_ms = EVERY_MS
         self._clock = clock
         self._in_question = in_question
         self._agents = agents or settings.agents
@@ -176,8 +180,11 @@ class LiveTelemetrySources:
         self._log_commands = sources.commands
         self._logs = FollowedLogs(sources.logs, self.register)
 
-    async def run(self) -> None:
+    async def run(self, interval_ms: int = 0) -> None:
         """Receive and poll all telemetry sources until cancelled.
+
+        With ``interval_ms``, this process runs every health check and reads the processes' resource
+        usage at that interval. Without it, the agents take turns, which spares the services.
 
         Raises:
             Malformed: An ingest endpoint would expose its token to the network, or a token file is invalid.
@@ -197,8 +204,11 @@ class LiveTelemetrySources:
                 tasks.create_task(self._listen())
             if settings.cloudwatch is not None or on_aws(settings.resources):
                 self._watch_aws(tasks)
-            phase_ms = 1_000 * self._place // (settings.agents + 1)
-            self._ask_in_turn(tasks, 2 * phase_ms)
+            phase_ms = self.phase_ms
+            self._start_checks(tasks, interval_ms)
+            if interval_ms:
+                # Samples are taken when a status arrives, which may be slightly early.
+                self._sample_every_ms = interval_ms // 2
             if on_this_machine(settings.resources):
                 socket = self._paths.status_socket
                 status = LocalStatus(
@@ -206,18 +216,19 @@ class LiveTelemetrySources:
                 )
                 tasks.create_task(status.run())
             if records_changes(settings):
-                changes = follow_changes(self._paths.changes_socket, self._see, self._clock)
+                changes = follow_changes(self._paths.changes_socket, self.see, self._clock)
                 tasks.create_task(changes)
             if has_checks(settings, self._paths):
                 tasks.create_task(
                     follow_checks(
                         self._paths.checks_socket,
-                        *(self._see, self._clock, self.register, self._in_question),
+                        *(self.see, self._clock, self.register, self._in_question),
                     )
                 )
 
-    def _ask_in_turn(self, tasks: asyncio.TaskGroup, phase_ms: int) -> None:
+    def _start_checks(self, tasks: asyncio.TaskGroup, interval_ms: int) -> None:
         """Start the synthetic probe and the health checks."""
+        phase_ms = self.phase_ms if interval_ms else 2 * self.phase_ms
         settings, questions = self._settings, list[UrlCheck]()
         page = ""
         if settings.promise is not None and self._entry:
@@ -225,7 +236,7 @@ class LiveTelemetrySources:
             promise = SyntheticProbe(
                 settings.promise.asked(first),
                 (settings.promise.service or self._entry, self._latency_ms),
-                *(self._see, self._clock, phase_ms, self.register, self._answered),
+                *(self.see, self._clock, phase_ms, self.register, self._answered),
             )
             page = settings.promise.url
             questions += promise.questions()
@@ -234,10 +245,13 @@ class LiveTelemetrySources:
         # The probe's URL measures user impact and does not identify a faulty service.
         urls = {service: url for service, url in settings.health.items() if url != page}
         health = HealthChecker(
-            *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered),
+            *(urls, self.see, self._clock, phase_ms, self.register, settings.host, self._answered),
             expect=settings.expect,
         )
-        questions += health.questions()
+        if interval_ms:
+            tasks.create_task(health.run_every(interval_ms))
+        else:
+            questions += health.questions()
         if questions:
             place = RotationSlot(self._place, self._agents)
             in_turn = CheckRunner(questions, place, self._clock, self._in_question)
@@ -330,21 +344,21 @@ class LiveTelemetrySources:
         bindings = on_aws(settings.resources)
         if bindings:
             quick = partial(client, read_timeout_s=TIMEOUT_S)
-            status = AwsStatus(bindings, quick, self._see, self._clock, rng, self.register)
+            status = AwsStatus(bindings, quick, self.see, self._clock, rng, self.register)
             tasks.create_task(status.run())
 
     def _see_status(self, seen: Observation) -> None:
         """Pass on the status of the local services, and collect the statistics of their processes."""
-        self._see(seen)
+        self.see(seen)
         if not isinstance(seen, StatusObservation) or self._paths.apart is not None:
             return
         processes = {str(it.name): it.process for it in seen.status.services if it.process > 1}
-        points, levels = self._numbers.look(processes, seen.at_ms)
+        points, levels = self._numbers.look(processes, seen.at_ms, self._sample_every_ms)
         if points:
             self.intake.offer(Batch(tuple(points)))
         for level in levels:
             if (level.service, str(level.kind)) not in self._told_levels:
-                self._see(level)
+                self.see(level)
 
     # --- from records to observations -------------------------------------------------------------
 

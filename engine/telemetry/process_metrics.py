@@ -38,7 +38,7 @@ class ProcessUsage(msgspec.Struct, frozen=True):
 
 
 class ProcessSampler:
-    """Samples the resource usage of services' processes every ``EVERY_MS``."""
+    """Samples the resource usage of services' processes, by default every ``EVERY_MS``."""
 
     def __init__(self, proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> None:
         self._proc = proc
@@ -46,10 +46,10 @@ class ProcessSampler:
         self._looked_ms = 0
 
     def look(
-        self, processes: Mapping[str, int], now_ms: int
+        self, processes: Mapping[str, int], now_ms: int, every_ms: int = EVERY_MS
     ) -> tuple[list[MetricPoint], list[UsageObservation]]:
         """Return the metrics and limit usage of the services' PIDs, or nothing if no sample is due."""
-        if now_ms - self._looked_ms < EVERY_MS:
+        if now_ms - self._looked_ms < every_ms:
             return [], []
         self._looked_ms = now_ms
         groups = {service: self._group(pid) for service, pid in processes.items()}

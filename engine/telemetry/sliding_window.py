@@ -30,7 +30,7 @@ from engine.core.lifecycle import (
     with_timeout,
 )
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
-from engine.core.types import ServiceName
+from engine.core.types import ServiceName, SignalKind
 from engine.telemetry.active_anomalies import AnomalySource
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.check_results import CheckResults
@@ -77,6 +77,8 @@ IMPLICIT_CALLERS = frozenset({UNKNOWN_CALLER, USERS})
 """Callers that need not be listed in the manifest."""
 CHECK_VALID_MS = 900_000
 """How long a probe or health check result stays valid. The next check always comes sooner."""
+USAGE_VALID_MS = 11_000
+"""How long a reading of resource usage stays valid: two sampling intervals."""
 MAX_ANSWERS = 128
 MAX_LOG_ROWS = 512
 """Maximum number of (second, level, template) rows per service."""
@@ -155,6 +157,8 @@ class SlidingWindow:
         """Time of the orchestrator's latest status for each service."""
         self._halted_ms: dict[ServiceName, int] = {}
         """Since when each service's process has been suspended by a signal."""
+        self._out_of_files_ms: dict[str, int] = {}
+        """The time of each service's latest reading of open files, if that was at the limit."""
         self._lives: dict[ServiceName, ObservedLifecycle] = {}
         self._waiting: defaultdict[ServiceName, WaitingConnections] = defaultdict(
             WaitingConnections
@@ -339,6 +343,8 @@ class SlidingWindow:
         if seen.service not in self._health:
             self.unknown_dropped += 1
             return
+        if seen.kind is SignalKind.FILES and not seen.relayed:
+            self._out_of_files_ms[seen.service] = seen.at_ms if seen.share >= 1 else 0
         if self.outlook.add(seen.at_ms / 1_000, seen.service, seen.kind, seen.share):
             self._keep(level_of(seen))
             if self._first_ms is None and not self.awaits_all:
@@ -626,6 +632,12 @@ class SlidingWindow:
         status = self.status(service)
         told = status.waits_for if status is not None else ()
         return tuple(it for it in told if it in self._health)
+
+    def is_out_of_files(self, service: str, now_ms: int) -> bool:
+        """Check whether the current process of ``service`` has just been seen at its limit of open files."""
+        status, at_ms = self.status(service), self._out_of_files_ms.get(service, 0)
+        started_ms = status.generation.started_ms if status and status.generation else 0
+        return at_ms > max(started_ms, now_ms - USAGE_VALID_MS, 0)
 
     def is_halted(self, service: str, now_ms: int) -> bool:
         """Check whether the process of ``service`` is suspended by a signal."""

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from chaos.faults.fault import KillService
+from chaos.fleet.collector import Collector
 from chaos.fleet.fault_requests import FaultSocketClient, InjectFault, UndoFault
 from engine.agents.detection import WARM_UP_MS, anomalies, has_recovered, incident_subject
 from engine.agents.diagnosis import rank
@@ -21,7 +22,6 @@ from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints, re
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import FaultKind, RestartService
-from engine.telemetry.collector import Collector
 from engine.telemetry.sliding_window import SlidingWindow
 
 FLEET = Path(__file__).parents[2] / "assets/fleets/shop.toml"

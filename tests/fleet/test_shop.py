@@ -25,6 +25,7 @@ from chaos.fleet.fault_requests import (
     SetTraffic,
     UndoFault,
 )
+from chaos.fleet.repair_client import FleetExecutor, exchange_line
 from chaos.fleet.repair_socket import RepairJournal, RepairJournalEntry
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
@@ -36,7 +37,6 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
-from engine.remediation.actuator.fleet_executor import FleetExecutor, exchange_line
 from engine.telemetry.span_intake import serve_span_intake
 from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
 from tests.processes import alive

@@ -6,8 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from chaos.drill.shop_settings import write_shop_settings
-from chaos.faults.fault import DeployRelease, HoldLock, KillService
+from chaos.faults.fault import DeployRelease, HoldLock, KillService, LoadConfiguration
 from chaos.fleet.fault_requests import SetResponder
 from chaos.fleet.release_directories import release_link
 from chaos.fleet.supervisor_socket import starts_log
@@ -25,12 +24,15 @@ from engine.core.types import (
     RestartService,
     RevertChange,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
     StopQuery,
 )
 from engine.server.change_socket import follow_changes
 from engine.server.check_socket import read_report
 from engine.server.executors import open_executor
+from engine.telemetry.adapters.local_status import fetch_status
 from engine.telemetry.samples import ChangesObservation, Observation
 from tests.fleet.shop import RunningShop, eventually
 from tests.fleet.test_runtime_parameters import outcome, present, put_in
@@ -59,7 +61,6 @@ class Actuator:
 
 @pytest.fixture
 async def actuator(shop: RunningShop) -> AsyncIterator[Actuator]:
-    await write_shop_settings(shop.paths)
     opened: asyncio.Future[Actuator] = asyncio.get_running_loop().create_future()
 
     async def run() -> None:
@@ -104,6 +105,22 @@ async def test_a_release_is_the_only_change_and_is_reverted_through_its_link(
 
     await actuator.perform(RollBack(CART, shop.generation("cart"), "1.1.0"))
     assert shop.generation("cart").release == "1.1.0"
+
+
+async def test_a_bad_configuration_is_reported_and_reverted_as_a_user_defined_parameter(
+    shop: RunningShop, actuator: Actuator
+) -> None:
+    async def reports(now: str, earlier: tuple[str, ...]) -> bool:
+        services = (await fetch_status(shop.paths.status_socket)).services
+        found = [it.dial(RuntimeParameterKind.SETTINGS) for it in services if it.name == PAYMENTS]
+        return [(it.now, it.may_be) for it in found if it is not None] == [(now, earlier)]
+
+    await eventually(lambda: reports("r1", ()))
+    bad = await put_in(shop, LoadConfiguration("payments", "r3"))
+    await eventually(lambda: reports("r3", ("r1",)))
+
+    await actuator.perform(SetParameter(PAYMENTS, RuntimeParameterKind.SETTINGS, "r3", "r1"))
+    assert not await present(shop, bad)
 
 
 async def test_the_only_checks_are_the_shops_and_they_end_a_blocking_session(

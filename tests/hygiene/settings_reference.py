@@ -129,7 +129,7 @@ def _default(field: types.Field, key: Key, file: FileKind) -> str:
     value = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
     if isinstance(value, msgspec.Struct):
         return "see its table"
-    if value is None or value == {}:
+    if value is None or value is msgspec.NODEFAULT or value == {}:
         return "not set"
     return f"`{toml(msgspec.to_builtins(value))}`"
 

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.cluster.runtime_parameters import MAX_VALUES, RuntimeParameter
+from engine.consensus.cluster.runtime_parameters import MAX_VALUES, RuntimeParameter, ShortText
 from engine.core.types import RuntimeParameterKind
 from engine.remediation.orchestrators.status_parsing import is_release
 
@@ -27,13 +27,13 @@ __all__ = [
     "replicas_parameter",
 ]
 
-CONFIGURABLE_PARAMETERS = tuple(
-    it for it in RuntimeParameterKind if it is not RuntimeParameterKind.INSTANCE
-)
-"""The parameters that users can define. Replica removal is excluded, because settings cannot name the failing replica in advance."""
+CONFIGURABLE_PARAMETERS = tuple(RuntimeParameterKind)
+"""The parameters that users can define."""
 VALUE_PLACEHOLDER = "{value}"
 """The placeholder for the new value in the ``turn`` command."""
-FULL = "full"
+FULL, FAILING = "full", "failing"
+IN_ROTATION, OUT_OF_ROTATION = "in", "out"
+"""The values of an ``instance`` parameter."""
 MAX_CUSTOM_PARAMETERS = 8
 """Maximum number of user-defined parameters per service."""
 Argv = Annotated[tuple[str, ...], msgspec.Meta(min_length=1, max_length=64)]
@@ -60,7 +60,7 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The kind of runtime parameter."""
     read: Argv
     """The command that prints the parameter's current value, followed by ``full`` if the service has reached that
-    limit.
+    limit. For an ``instance`` parameter it prints ``in``, ``in failing`` or ``out``.
     """
     turn: Argv
     """The command that changes the parameter. ``{value}`` in the command is replaced by the new value."""
@@ -70,6 +70,8 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """For a ``route`` parameter, the caller whose route it controls."""
     within_s: Seconds = 10.0
     """How long a new value may take to become active."""
+    replica: ShortText | msgspec.UnsetType = msgspec.UNSET
+    """For an ``instance`` parameter, the name of the replica that it takes out of the load balancer's rotation."""
 
     def __post_init__(self) -> None:
         """Validate the parameter as far as possible without reading any file."""
@@ -84,9 +86,15 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError(
                 'caller is required for knob = "route", and is not allowed for other parameters'
             )
+        if (self.knob is RuntimeParameterKind.INSTANCE) != bool(self.replica):
+            raise ValueError(
+                'replica is required for knob = "instance", and is not allowed for other parameters'
+            )
         self._check_values()
 
     def _check_values(self) -> None:
+        if self.knob is RuntimeParameterKind.INSTANCE and self.values:
+            raise ValueError("an instance parameter takes no values, because they are in and out")
         if self.knob is RuntimeParameterKind.SETTINGS:
             if self.values:
                 raise ValueError(
@@ -104,7 +112,15 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def title(self) -> str:
         """The display name, such as ``admitted`` or ``route of front``."""
+        if self.replica:
+            return f"{self.knob} {self.replica}"
         return f"{self.knob} of {self.caller}" if self.caller else str(self.knob)
+
+    @property
+    def about(self) -> str:
+        """The caller or the replica that tells this parameter from others of its kind, if any."""
+        # An unset replica is not encoded, so the digests of existing settings stay the same.
+        return self.caller if self.replica is msgspec.UNSET else self.replica
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
@@ -114,6 +130,8 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def steps(self) -> tuple[str, ...]:
         """The allowed values as strings."""
+        if self.knob is RuntimeParameterKind.INSTANCE:
+            return IN_ROTATION, OUT_OF_ROTATION
         return tuple(map(str, self.values))
 
     def argv_for(self, value: str) -> tuple[str, ...]:
@@ -138,10 +156,10 @@ class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
         """Return the user-defined runtime parameter of the given kind, or None if there is none.
 
-        A ``route`` parameter is also identified by its calling service (``about``), which is empty
-        for other kinds.
+        A ``route`` parameter is also identified by its calling service (``about``), and an
+        ``instance`` parameter by its replica.
         """
-        return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
+        return next((it for it in self.dial if (it.knob, it.about) == (knob, about)), None)
 
 
 class ObservedValue(msgspec.Struct, frozen=True):
@@ -164,13 +182,13 @@ def record_value(
 def parse_parameter_output(printed: str) -> tuple[str, bool]:
     """Parse the output of the user's command that reads a runtime parameter.
 
-    Return the value, and whether the output reports that the limit set by this value is used up.
+    Return the value, and whether the output reports a used-up limit or a failing replica.
 
     Raises:
         ValueError: The output is not a valid value.
     """
     words = printed.split()
-    if not words or len(words) > 2 or words[1:] not in ([], [FULL]):
+    if not words or len(words) > 2 or words[1:] not in ([], [FULL], [FAILING]):
         raise ValueError(f"the command printed {len(words)} words, but must print only the value")
     if not is_release(words[0]):
         raise ValueError("the command printed a value that is not safe to pass to a command")
@@ -182,6 +200,15 @@ def parameter_state(
 ) -> RuntimeParameter:
     """Return a parameter's current value and the values to which a fix may set it."""
     now = stood[-1]
+    if own.knob is RuntimeParameterKind.INSTANCE:
+        # Only a failing replica may be taken out of rotation.
+        may_be = {
+            IN_ROTATION: (OUT_OF_ROTATION,) if is_full else (),
+            OUT_OF_ROTATION: (IN_ROTATION,),
+        }
+        return RuntimeParameter(
+            own.knob, now.value, may_be.get(now.value, ()), own.about, now.since_ms
+        )
     return RuntimeParameter(
         own.knob,
         now.value,

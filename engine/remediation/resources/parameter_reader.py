@@ -2,8 +2,10 @@
 
 import asyncio
 import sqlite3
-from collections.abc import Mapping
+import stat
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 
 import structlog
 
@@ -25,6 +27,9 @@ __all__ = ["ParameterReader", "read_parameter"]
 
 POLL_INTERVAL_S = 1.0
 """The same as for service state, because diagnosis relies on when a value changed."""
+CAT_PATHS = ("/bin/cat", "/usr/bin/cat")
+MAX_VALUE_FILE_BYTES = 256
+"""A value has at most 64 characters."""
 
 log = structlog.get_logger()
 
@@ -120,7 +125,9 @@ async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
     """
     by_hand = " ".join(own.read)
     try:
-        code, printed = await user_commands.capture_output(own.read, own.within_s)
+        code, printed = _file_content(own.read) or await user_commands.capture_output(
+            own.read, own.within_s
+        )
     except OSError as error:
         raise StateUnavailableError(str(error), by_hand) from None
     if code:
@@ -131,5 +138,22 @@ async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
         raise StateUnavailableError(f"{own.read[0]}: {error}", by_hand) from None
 
 
+def _file_content(argv: Sequence[str]) -> tuple[int, str] | None:
+    """Return the exit code and output of ``cat FILE`` without starting a process on each poll.
+
+    Return None for any other command, and unless the file is small, regular and readable.
+    """
+    if len(argv) != 2 or argv[0] not in CAT_PATHS or not argv[1].startswith("/"):
+        return None
+    try:
+        found = (path := Path(argv[1])).stat()
+        if not stat.S_ISREG(found.st_mode) or not 0 < found.st_size <= MAX_VALUE_FILE_BYTES:
+            return None
+        with path.open("rb") as file:
+            return 0, file.read(MAX_VALUE_FILE_BYTES).decode(errors="replace")
+    except OSError:
+        return None
+
+
 def _key(service: str, own: CustomParameter) -> tuple[str, str, str]:
-    return service, str(own.knob), own.caller
+    return service, str(own.knob), own.about

@@ -13,6 +13,7 @@ import structlog
 from engine.checks.synthetic.expectation import BodyExpectation, check_key
 from engine.core.clock import Clock
 from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.process import cpu_wait
 from engine.telemetry.adapters.health_probe import (
     MIN_ERROR_STATUS,
     TCP,
@@ -39,6 +40,10 @@ WARN_AFTER_FAILURES = 5
 """Number of initial failed checks before a warning is logged. Services take time to start."""
 MIN_SERVER_ERROR_STATUS = 500
 """A lower error status indicates a wrong URL or missing credentials, not an unhealthy service."""
+TIMEOUT_SHARE = 0.8
+"""With a fixed interval, the timeout as a share of it, so that a round ends before the next starts."""
+CPU_STARVED_SHARE = 0.5
+"""If this process waited for a CPU for this share of the timeout, the timeout is not trusted."""
 
 NEVER_HEALTHY_REASONS = {
     HealthCheckResult.UNWELL: "HTTP status 400 or higher; check the path",
@@ -98,6 +103,41 @@ class HealthChecker:
         await asyncio.sleep(self._phase_ms / 1_000)
         await CheckRunner(self.questions(), RotationSlot(), self._clock).run()
 
+    async def run_every(
+        self, interval_ms: int, waited_ms: Callable[[], float] = cpu_wait.waited_ms
+    ) -> None:
+        """Check every URL once per interval, without turns or retries, until cancelled.
+
+        ``waited_ms`` returns the total time that this process has waited for a CPU.
+        """
+        timeout_ms = TIMEOUT_SHARE * interval_ms
+
+        async def check(service: str, url: str) -> None:
+            before_ms, began_ns = waited_ms(), self._clock.monotonic_ns()
+            said = await run_health_check(
+                session, url, self._hosts.get(service, ""), expect=self._expect.get(service)
+            )
+            took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
+            is_starved = waited_ms() - before_ms >= CPU_STARVED_SHARE * timeout_ms
+            if said.answer is HealthCheckResult.SILENT and is_starved:
+                self._see(MissedScrape(self._clock.unix_ms(), "health"))
+            else:
+                outcome = RequestOutcome(said.answer, took_ms, reason=said.reason)
+                self._hear(service, (outcome,), said, took_ms)
+
+        async with aiohttp.ClientSession(
+            timeout=aiohttp.ClientTimeout(total=timeout_ms / 1_000),
+            cookie_jar=aiohttp.DummyCookieJar(),
+        ) as session:
+            while True:
+                now_ms = self._clock.monotonic_ns() / 1_000_000
+                # Add half a millisecond, so that an early timer cannot cause two rounds in one interval.
+                due_ms = interval_ms - (now_ms - self._phase_ms) % interval_ms + 0.5
+                await asyncio.sleep(due_ms / 1_000)
+                async with asyncio.TaskGroup() as tasks:
+                    for service, url in self._urls.items():
+                        tasks.create_task(check(service, url))
+
     async def ask_all(self, session: aiohttp.ClientSession) -> None:
         """Check every URL once, concurrently."""
         async with asyncio.TaskGroup() as tasks:
@@ -110,7 +150,9 @@ class HealthChecker:
         )
         self._hear(service, (RequestOutcome(said.answer, 0, reason=said.reason),), said)
 
-    def _hear(self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
+    def _hear(
+        self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse, took_ms: int = 0
+    ) -> None:
         now_ms = self._clock.unix_ms()
         key = check_key(self._urls[service], self._expect.get(service))
         if any(it.answer is HealthCheckResult.WELL for it in heard):
@@ -122,7 +164,7 @@ class HealthChecker:
         if said.warning:
             self._sources[service].fail(said.warning)
         for it in heard:
-            self._see(HealthObservation(now_ms - it.ago_ms, service, it.answer, reason=it.reason))
+            self._see(HealthObservation(now_ms - it.ago_ms, service, it.answer, took_ms, it.reason))
 
     def _doubt(self, service: str, said: CheckResponse, now_ms: int) -> None:
         url = self._urls[service]

@@ -7,19 +7,25 @@ import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
+from engine.agents.routes import has_retrying_caller
+from engine.agents.service_internals import internal_state
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     AssessmentVerdict,
     EndSession,
     FaultKind,
-    FlushCache,
     GuardedAction,
+    InstanceId,
     Repair,
     RuntimeParameterKind,
     ServiceName,
     SetParameter,
+    SignalKind,
 )
+from engine.telemetry.samples import StatusObservation, UsageObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
@@ -86,19 +92,6 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
         assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
-def test_a_full_cache_is_flushed() -> None:
-    window, now_ms = seen(filled)
-    found = diagnosis.rank(window, SHOP, now_ms).hypotheses
-
-    plan = repair_planning.plan(
-        found, window, SHOP, now_ms, now_ms + 9_000, frozenset({(REDIS, "cache-mb")})
-    )
-
-    assert plan is not None
-    assert isinstance(plan.actions[0], FlushCache)
-    assert plan.undo == ()
-
-
 def test_a_parameter_that_was_changed_in_the_meantime_is_not_set_again() -> None:
     window, now_ms = seen(misconfigured)
     found = diagnosis.rank(window, SHOP, now_ms).hypotheses
@@ -150,10 +143,8 @@ def test_a_parameter_change_that_changes_nothing_and_permanent_load_shedding_are
     assert "sets a parameter" in action_catalogue.plan_rejection_reason(plan, SHOP)
 
 
-@pytest.mark.parametrize(("is_own", "wanted"), [(False, FlushCache), (True, None)])
-def test_a_cache_is_flushed_only_if_an_executor_supports_it(
-    is_own: bool, wanted: type[Repair] | None
-) -> None:
+@pytest.mark.parametrize("is_own", [False, True])
+def test_a_cache_that_cannot_grow_is_neither_flushed_nor_restarted(is_own: bool) -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP, awaits_all=not is_own)
     stream.live(60, window)
     filled(stream)
@@ -163,4 +154,34 @@ def test_a_cache_is_flushed_only_if_an_executor_supports_it(
 
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 30_000, tried)
 
-    assert (type(plan.actions[0]) if plan else None) is wanted
+    assert plan is None
+
+
+@pytest.mark.parametrize(("retries", "expected"), [("3", True), ("0", False)])
+def test_a_caller_whose_retries_are_off_causes_no_retry_storm(retries: str, expected: bool) -> None:
+    window = SlidingWindow(SHOP)
+    parameter = RuntimeParameter(RuntimeParameterKind.RETRIES, retries)
+    caller = ServiceStatus(ServiceName("orders"), True, None, dials=(parameter,))
+    window.add(StatusObservation(1, FleetStatus((caller,))))
+
+    assert has_retrying_caller(window, PAYMENTS) is expected
+
+
+@pytest.mark.parametrize(
+    ("share", "started_ms", "age_ms", "expected"),
+    [
+        (1.0, 1, 1_000, True),
+        (0.9, 1, 1_000, False),
+        (1.0, 60_500, 1_000, False),
+        (1.0, 1, 30_000, False),
+    ],
+)
+def test_a_recent_reading_of_the_current_process_shows_that_its_files_are_used_up(
+    share: float, started_ms: int, age_ms: int, expected: bool
+) -> None:
+    window, now_ms = SlidingWindow(SHOP, awaits_all=False), 60_000 + age_ms
+    window.add(UsageObservation(60_000, CART, SignalKind.FILES, share))
+    status = ServiceStatus(CART, True, InstanceId(7, started_ms, "1.0.0"))
+    window.add(StatusObservation(now_ms, FleetStatus((status,))))
+
+    assert internal_state(window, CART, now_ms).is_full is expected

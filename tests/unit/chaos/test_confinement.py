@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.drill.shop_settings import CONFINED
 from chaos.fleet.release_directories import release_link, select_release
+from chaos.fleet.shop_settings import CONFINED
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.host.collectors import host_collectors

@@ -10,10 +10,10 @@ import msgspec
 import pytest
 from aiohttp import web
 
+from chaos.fleet.collector import Collector
 from engine.consensus.cluster.fleet_manifest import Endpoints, FleetStatus, ServiceEndpoints
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
-from engine.telemetry.collector import Collector
 from engine.telemetry.prometheus import MAX_PAGE_BYTES
 from engine.telemetry.samples import HealthCheckResult, LogObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow

@@ -6,7 +6,7 @@ import pytest
 
 from engine.config.loader import EngineSettings, binding_digests, read_settings
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.codec import Malformed
+from engine.core.codec import Malformed, encode
 from engine.core.types import (
     FaultKind,
     Hypothesis,
@@ -88,7 +88,10 @@ def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> No
     ("change", "why"),
     [
         ({"knob": "runs"}, "knob 'runs' is unknown; use one of settings, replicas, route"),
-        ({"knob": "instance"}, "knob 'instance' is unknown"),
+        ({"knob": "threads"}, "knob 'threads' is unknown"),
+        ({"knob": "instance"}, "replica is required"),
+        ({"replica": "web-2"}, "not allowed for other parameters"),
+        ({"knob": "instance", "replica": "web-2"}, "takes no values"),
         ({"turn": "/bin/cp {value} /run"}, 'write ["/bin/cp","{value}","/run"]'),
         ({"turn": ["/bin/cp", "150"]}, 'turn has no placeholder "{value}"'),
         (
@@ -165,3 +168,24 @@ def test_old_settings_keep_the_same_instance_id_and_binding_digest(
     known = KnownInstance("a", 7, 5_000, "1", alive=True)
     assert instance_id_of(known, binding).pid == run
     assert binding_digests(EngineSettings(resources={"a": binding})) == {"a": bound}
+
+
+@pytest.mark.parametrize(
+    ("printed", "may_be"), [("in", ()), ("in failing", ("out",)), ("out", ("in",)), ("gone", ())]
+)
+def test_only_a_failing_replica_may_be_taken_out_of_rotation(
+    printed: str, may_be: tuple[str, ...]
+) -> None:
+    kind = RuntimeParameterKind.INSTANCE
+    own = CustomParameter(kind, ("/bin/get",), ("/bin/set", "{value}"), replica="web-2")
+    value, is_failing = parse_parameter_output(printed)
+
+    state = parameter_state(own, record_value((), value, 1), is_full=is_failing)
+
+    assert (state.about, state.may_be, state.is_full) == ("web-2", may_be, False)
+
+
+def test_a_parameter_without_a_replica_keeps_its_released_encoding() -> None:
+    own = CustomParameter(RuntimeParameterKind.SETTINGS, ("/bin/get",), ("/bin/set", "{value}"))
+
+    assert b"replica" not in encode(own)

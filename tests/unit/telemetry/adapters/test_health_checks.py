@@ -1,12 +1,18 @@
 """Each agent runs the health checks of the user's services. A check counts once it has passed once."""
 
+import asyncio
+from itertools import count
+
 import aiohttp
+import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_checks import HealthChecker
+from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, MissedScrape, Observation
+from tests.until import until
 
 
 async def test_results_count_only_after_the_first_successful_check() -> None:
@@ -41,3 +47,35 @@ async def test_results_count_only_after_the_first_successful_check() -> None:
         ("orders", HealthCheckResult.UNWELL),
         ("orders", HealthCheckResult.REFUSED),
     ]
+
+
+@pytest.mark.parametrize(
+    ("cpu_wait_ms", "expected"), [(0, HealthObservation), (1_000, MissedScrape)]
+)
+async def test_at_a_fixed_interval_a_timeout_counts_unless_the_checker_waited_for_a_cpu(
+    cpu_wait_ms: int, expected: type[Observation]
+) -> None:
+    seen: list[Observation] = []
+    responds = asyncio.Event()
+
+    async def answer(_: web.Request) -> web.Response:
+        await responds.wait()
+        return web.Response()
+
+    app = web.Application()
+    app.router.add_get("/", answer)
+    async with TestServer(app) as server:
+        url, healthy_before = str(server.make_url("/")), HealthyOnceUrls()
+        healthy_before.add(url)
+        checker = HealthChecker({"orders": url}, seen.append, SystemClock(), before=healthy_before)
+        running = asyncio.create_task(checker.run_every(200, count(0, cpu_wait_ms).__next__))
+        await until(lambda: len(seen) > 1)
+        unanswered = seen[:2]
+        responds.set()
+        await until(lambda: getattr(seen[-1], "answer", None) is HealthCheckResult.WELL)
+        running.cancel()
+        await asyncio.wait([running])
+
+    assert [type(it) for it in unanswered] == [expected, expected]
+    for it in unanswered:
+        assert not isinstance(it, HealthObservation) or it.answer is HealthCheckResult.SILENT

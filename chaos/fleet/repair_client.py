@@ -1,7 +1,7 @@
-"""The executor for the demo shop, whose supervisor process accepts repairs on a Unix socket.
+"""The client of the demo shop, whose supervisor process accepts repairs on a Unix socket.
 
 Each connection carries one line of JSON as the request and one as the response. A token
-authenticates the actuator. It is not valid for the supervisor's other sockets.
+authenticates the client. It is not valid for the supervisor's other sockets.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ class RepairVerb(StrEnum):
 
 
 class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A request from the actuator to the demo shop's supervisor process, sent as one line of JSON."""
+    """A request to the demo shop's supervisor process, sent as one line of JSON."""
 
     token: str
     verb: RepairVerb
