@@ -1,19 +1,20 @@
 """The actuator process: executes the fixes that a quorum has signed, and accepts freeze commands."""
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import AbstractAsyncContextManager, closing, nullcontext
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, nullcontext
 from functools import partial
 from typing import NamedTuple
 
 import structlog
 
-from engine.config.loader import binding_digests, settings_of
+from engine.config.loader import binding_digests, demo_settings_file, settings_of
 from engine.consensus.bus.nats import NatsBus, connect_to_bus, create_and_publish_bus_key
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import (
     check_key,
     publish_key_for_bootstrap,
+    wait_for_file,
     wait_for_genesis,
     wait_s,
 )
@@ -92,6 +93,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     while True:
         fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
         ordered = DeferredReporter()
+        awaits_shop = not (paths.settings.exists() or demo_settings_file(paths).exists())
         async with (
             open_executor(paths, clock, evidence, changes, fleet) as executor,
             discovery.running(settings_of(paths), fleet, ordered.submit),
@@ -109,12 +111,30 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                 discovery.is_outdated = actuator.another_fleet.is_set
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
-                async with _freeze_listener(paths, abroad, actuator, signer):
+                async with (
+                    _freeze_listener(paths, abroad, actuator, signer),
+                    _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
+                ):
                     await _serve_bus(
                         paths, abroad, actuator, signer, ordered, genesis, evidence, changes
                     )
         # The fleet has changed, so its executors must be reopened.
         _, *known = actuator.constitutions
+
+
+@asynccontextmanager
+async def _reopen_for_shop(paths: DataPaths, actuator: Actuator) -> AsyncGenerator[None]:
+    """Make ``actuator`` reopen its executors when a demo shop that starts later writes its settings."""
+
+    async def wait() -> None:
+        await wait_for_file(demo_settings_file(paths))
+        actuator.another_fleet.set()
+
+    waiting = asyncio.create_task(wait())
+    try:
+        yield
+    finally:
+        waiting.cancel()
 
 
 async def _serve_bus(

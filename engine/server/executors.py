@@ -12,7 +12,6 @@ from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.paths import DataPaths
 from engine.core.types import (
     Action,
-    FlushCache,
     GuardedAction,
     OutcomeKind,
     RemediationPlan,
@@ -20,7 +19,6 @@ from engine.core.types import (
     SetParameter,
 )
 from engine.remediation.actions.action_log import ActionLog
-from engine.remediation.actuator.fleet_executor import FleetExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.change_delivery import ChangeSender
@@ -48,25 +46,6 @@ class ProcessExecutor(Protocol):
     async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Look up the outcome of ``action``, whose ID is ``key``, without executing it. See ``Executor``."""
         ...
-
-
-class DemoExecutor:
-    """An ``Executor`` that leaves only runtime parameters and cache flushes to the demo shop itself."""
-
-    def __init__(self, general: "RoutingExecutor", shop: FleetExecutor) -> None:
-        self._general = general
-        self._shop = shop
-
-    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Execute ``action``. See ``Executor``."""
-        return await self._executor_of(action).perform(key, action)
-
-    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Look up the outcome of ``action`` without executing it. See ``Executor``."""
-        return await self._executor_of(action).observe(key, action)
-
-    def _executor_of(self, action: Repair) -> Executor:
-        return self._shop if isinstance(action, SetParameter | FlushCache) else self._general
 
 
 class RoutingExecutor:
@@ -138,16 +117,11 @@ async def open_executor(
     Raises:
         Malformed: The settings or the stored state of this machine cannot be read.
     """
-    if (settings := settings_of(paths, fleet)) is not None:
-        async with _open_general(paths, settings, clock, evidence, changes) as general:
-            yield general
-        return
-    shop = FleetExecutor(paths.repair_socket, paths.repair_token)
-    if (settings := demo_settings_of(paths)) is None:
-        yield shop  # The shop was started by hand, so its services were not discovered.
+    if (settings := settings_of(paths, fleet) or demo_settings_of(paths)) is None:
+        yield RoutingExecutor({})  # The demo shop has not started yet.
         return
     async with _open_general(paths, settings, clock, evidence, changes) as general:
-        yield DemoExecutor(general, shop)
+        yield general
 
 
 @asynccontextmanager
