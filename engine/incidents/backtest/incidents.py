@@ -266,7 +266,7 @@ def _incident(history: FleetHistory, group: _Group) -> BacktestIncident:
             -abs(it.value - it.usual),
         ),
     )
-    distinct = list({(it.service, it.metric): it for it in reversed(ordered)}.values())
+    distinct = list({(it.service, it.kind, it.callee): it for it in reversed(ordered)}.values())
     distinct.sort(key=ordered.index)
     release = next((it for it in ranking.clues if it.kind is EvidenceKind.CHANGE), None)
     # An older release is blamed only if nothing else shows what happened to the service.

@@ -164,11 +164,12 @@ def _card(card: IncidentCard, zone: tzinfo | None) -> str:
     )
     shown = [it for it in card.moments if any(_is_within(it, chart) for chart in card.charts)]
     legend = "".join(f'<span class="key {it.style}">{text(it.title)}</span>' for it in shown)
-    details = "".join(f"<h4>{text(title)}</h4>{_list(lines)}" for title, lines in card.details)
+    first, *rest = (f"<h4>{text(title)}</h4>{_list(lines)}" for title, lines in card.details)
     return (
         f'<article id="incident-{card.period.number}"><p class="soft">{text(card.heading)}</p>'
         f'<h3>{_words(card.summary)}</h3><div class="columns">'
-        f'<div>{charts}<div class="legend">{legend}</div></div><div>{details}</div></div></article>'
+        f'<div>{charts}<div class="legend">{legend}</div>{first}</div>'
+        f"<div>{''.join(rest)}</div></div></article>"
     )
 
 

@@ -14,7 +14,14 @@ from engine.incidents.backtest.analysis import BacktestIncident
 from engine.remediation.orchestrators.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 
-__all__ = ["NO_IMPACT_PROPOSAL", "RESTART", "BacktestProposal", "looks_stateful", "propose_fix"]
+__all__ = [
+    "MIN_SUSPECT_PERCENT",
+    "NO_IMPACT_PROPOSAL",
+    "RESTART",
+    "BacktestProposal",
+    "looks_stateful",
+    "propose_fix",
+]
 
 RESTART, ROLL_BACK = "restart-service", "roll-back"
 FAILURE_EVIDENCE = frozenset(

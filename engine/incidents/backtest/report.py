@@ -25,6 +25,7 @@ from engine.incidents.backtest.comparison import (
 from engine.incidents.backtest.page import IncidentCard, Lane, Mark, ReportPage, render_page
 from engine.incidents.backtest.past_alerts import STARTED, PastAlert
 from engine.incidents.backtest.proposals import (
+    MIN_SUSPECT_PERCENT,
     NO_IMPACT_PROPOSAL,
     RESTART,
     BacktestProposal,
@@ -65,6 +66,7 @@ MAX_TABLE_ROWS = 200
 WEEK_S = 7 * 86_400.0
 MAX_ALERTS_SHOWN = 4
 """Maximum number of real alerts that are named with an incident."""
+MAX_EVIDENCE_SHOWN = 5
 _COLUMNS = ("no.", "began", "top suspect", "what broke", "lasted", "your alert")
 _TITLE = "What Incident Commander would have detected"
 _NEXT_STEPS_TITLE = "Start monitoring these services"
@@ -327,7 +329,7 @@ class _ReportSections:
                 f"{format_duration(found.at_s - found.since_s)} after the incident began."
             )
         ]
-        firsts = {(by.is_page, by.name, by.service): by for by in reversed(it.told)}
+        firsts = {(by.is_page, by.name): by for by in reversed(it.told)}
         told = sorted(firsts.values(), key=lambda by: by.from_s)
         # A page shows when a person learned of the incident, so many alerts must not displace it.
         shown = [
@@ -337,8 +339,8 @@ class _ReportSections:
         lines += (
             f"Your {_name(by)} began {format_offset(by.from_s - found.at_s)}." for by in shown
         )
-        if len(told) > len(shown):
-            lines.append(f"{len(told) - len(shown)} more of your alerts and pages followed.")
+        if len(it.told) > len(shown):
+            lines.append(f"In all, {len(it.told)} of your alerts and pages were for this incident.")
         if not told and _has_alerts(self._report):
             lines.append("None of your alerts or pages began during this incident.")
         lines += (
@@ -498,11 +500,12 @@ def _evidence(it: ComparedIncident) -> list[str]:
     if not found.suspects:
         return ["No finding, release, restart or order of symptoms singles out one service."]
     best, *others = found.suspects
-    lines = [as_sentence(by) for by in best.evidence if by]
+    lines = [as_sentence(by) for by in best.evidence[:MAX_EVIDENCE_SHOWN] if by]
     if victims := [by for by in found.victims if by != best.service]:
         verb = "depends" if len(victims) == 1 else "depend"
         lines.append(f"{join_names(victims)} deviated too, but {verb} on a failing service.")
-    lines += (f"Also possible: {by.service} ({by.evidence[0]})." for by in others if by.evidence)
+    if rivals := [by.service for by in others if by.percent >= MIN_SUSPECT_PERCENT]:
+        lines.append(f"Weaker evidence points to {join_names(rivals)}.")
     return lines
 
 
