@@ -58,7 +58,7 @@ def _fix_parts(
     for step in steps:
         where = f" (on {step.host})" if step.host else ""
         parts.append(_part("Fix", step.text + where, width, role=TextRole.STRONG))
-        parts.append(_part("Fix", step.command, width, role=TextRole.ACCENT, mark="$ "))
+        parts.append(_part("Fix", step.command, width, role=TextRole.ACCENT, mark="→ "))
     return [
         *parts,
         _part("Risk", risk, width),
@@ -140,6 +140,10 @@ def _chart_lines(
     """Draw the error rate and any latency side by side, as sparklines if ``height`` is below 3."""
     errors, latency = charts.error_series(trend), charts.latency_series(trend)
     both = (errors, latency) if any(it != NO_DATA for it in latency.values) else (errors,)
+    # The newest interval may have ended before the incident, and would contradict its impact.
+    minutes = len(trend.errors_permille) * trend.step_ms // 60_000
+    span = f" in {minutes} min" if minutes else ""
+    both = tuple(it._replace(title=it.title + span, newest="") for it in both)
     each = min(width - LABEL_WIDTH, MAX_CHART_WIDTH) // len(both)
     if height >= 3:
         markers = charts.markers_of(state)

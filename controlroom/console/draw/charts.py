@@ -47,7 +47,7 @@ class Series(NamedTuple):
     unit: float = 1
     """The value that ``label`` displays as 1. The top of the scale is a round multiple of it."""
     newest: str = "last"
-    """The word for the newest interval."""
+    """The word for the newest interval. If it is empty, the title omits that value."""
 
     @property
     def start_ms(self) -> int:
@@ -179,7 +179,8 @@ def _newest_and_highest(series: Series) -> list[str]:
 def title_line(series: Series, width: int) -> StyledLine:
     """Return the title of ``series`` with its newest and its highest value."""
     newest, highest = _newest_and_highest(series)
-    figures = "no data" if highest == "–" else f"{series.newest} {newest}, max {highest}"
+    latest = f"{series.newest} {newest}, " if series.newest else ""
+    figures = "no data" if highest == "–" else f"{latest}max {highest}"
     rest = fit_to_width(f"  {figures}", width - len(series.title)).rstrip()
     return StyledLine("", (TextSpan(series.title, TextRole.STRONG), TextSpan(rest, TextRole.DIM)))
 

@@ -18,9 +18,10 @@ from engine.notify.summary.model import IncidentSummary
 from engine.remediation.resources.bindings import Binding
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange
-from engine.stream.state import Health, IncidentRow, ScreenState
+from engine.stream.state import Health, IncidentRow, ScreenState, TrendRow
 from engine.telemetry.sliding_window import SlidingWindow
 
+RECENT_MS = 60_000
 REFRESH_MS = 5_000
 """Interval at which an open incident's brief takes over telemetry that is not in its summary."""
 
@@ -109,6 +110,7 @@ class BriefWriter:
                 it for it in checks if it.removeprefix(f"{suspect.name} ") not in suspect.note
             ]
             checks.insert(0, f"Status of {suspect.name}: {suspect.note}")
+        charted = impact_service(summary, machine.manifest, state.trends)
         context = BriefContext(
             now_ms=now_ms,
             plan=plan_details(
@@ -122,10 +124,17 @@ class BriefWriter:
             log_line=row.log_line or "",
             observations=tuple(filter(None, (self.evidence.get(row.key), *checks))),
             proposal_texts=self.proposal_texts,
-            impact_service=impact_service(summary, machine.manifest, state.trends),
+            impact_service=charted,
+            recent_errors_permille=_recent_errors_permille(state.trends.get(charted)),
             measures_users=_measures_users(state),
         )
         return incident_brief(incident, machine, summary, context)
+
+
+def _recent_errors_permille(trend: TrendRow | None) -> int:
+    if trend is None or trend.is_probe:
+        return 0
+    return max(0, *trend.errors_permille[-RECENT_MS // trend.step_ms :], 0)
 
 
 def _measures_users(state: ScreenState) -> bool:

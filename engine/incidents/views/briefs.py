@@ -33,11 +33,12 @@ from engine.notify.summary.formatting import (
     describe_response,
     follow_up_task,
     format_time_span,
+    format_user_share,
     short_headline,
     strip_measurements,
     with_repeat_counts,
 )
-from engine.notify.summary.model import IncidentSummary
+from engine.notify.summary.model import IncidentSummary, PrecedingChange
 from engine.notify.summary.phrases import UNNAMED_ALERT
 from engine.notify.summary.requested_plans import proposal_origin
 from engine.stream.briefs import IncidentBrief, IncidentNote
@@ -83,6 +84,8 @@ class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
     """Further evidence, such as the failed health checks."""
     proposal_texts: Mapping[bytes, str] = {}
     impact_service: str = ""
+    recent_errors_permille: int = 0
+    """The highest share of failed requests to ``impact_service`` in the last minute."""
     measures_users: bool = True
     """Whether any probe or request count would show that user requests fail."""
 
@@ -107,7 +110,7 @@ def incident_brief(
     """Return what the person on call needs to know about ``incident``."""
     plan, declared = context.plan, machine.declaration_of(incident.key)
     next_step, next_command = _next_step(incident, machine, summary, context)
-    changes = with_repeat_counts(describe_change(it) for it in summary.changes)[:MAX_CHANGES]
+    changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
     return IncidentBrief(
         headline=short_headline(summary),
@@ -129,6 +132,15 @@ def incident_brief(
         proposal=_proposal(incident, machine, context),
         notes=tuple(_notes(context.timeline))[-MAX_NOTES:],
     )
+
+
+def _change(change: PrecedingChange, summary: IncidentSummary) -> str:
+    """Describe a change, beginning with how long before the incident it was made."""
+    earlier_ms = summary.since_ms - change.at_ms if change.at_ms else 0
+    if earlier_ms < 1_000:
+        return describe_change(change)
+    unit_ms = MINUTE_MS if earlier_ms >= MINUTE_MS else 1_000
+    return f"{format_time_span(earlier_ms // unit_ms * unit_ms)} earlier, {describe_change(change)}"
 
 
 def _state(
@@ -155,7 +167,12 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     if not impact and not context.measures_users:
         return "Unknown: no probe or request count measures what users experience"
     if not impact:
-        return "No failed user requests are attributed to this incident so far"
+        if context.recent_errors_permille:
+            share = format_user_share(context.recent_errors_permille)
+            return (
+                f"Up to {share} of requests to {context.impact_service} failed in the last minute"
+            )
+        return "No failed user requests have been counted yet"
     since_ms = summary.felt.since_ms or summary.since_ms
     # Whole minutes, so that the brief does not change every second.
     lasted_ms = (context.now_ms - since_ms) // MINUTE_MS * MINUTE_MS if since_ms else 0

@@ -32,6 +32,7 @@ class _Interval:
 
     samples: int = 0
     rate: float = 0.0
+    weight: float = 0.0
     failed: float = 0.0
     timed: float = 0.0
     duration_ms: float = 0.0
@@ -39,7 +40,9 @@ class _Interval:
     def add(self, rate: float, errors: float, mean_ms: float) -> None:
         self.samples += 1
         self.rate += rate
-        self.failed += rate * errors
+        weight = rate or errors  # Failed probes count even if no request was logged.
+        self.weight += weight
+        self.failed += weight * errors
         self.timed += rate if mean_ms else 0
         self.duration_ms += rate * mean_ms
 
@@ -47,7 +50,7 @@ class _Interval:
     def point(self) -> _Point:
         return (
             _visible(60 * self.rate / self.samples),
-            _visible(1_000 * self.failed / self.rate) if self.rate else NO_DATA,
+            _visible(1_000 * self.failed / self.weight) if self.weight else NO_DATA,
             _visible(self.duration_ms / self.timed) if self.timed else NO_DATA,
         )
 
@@ -79,12 +82,16 @@ class TrendRecorder:
         if step != self._step:
             self._advance(step)
         self._sampled_ms = state.at_ms
+        probes = [it for it in state.links.values() if it.caller == PROBE_CALLER]
+        failing = {it.callee: it.errors for it in probes if it.health is Health.BROKEN}
         for name, row in state.services.items():
             # Older recordings do not say whether a rate of 0 was measured.
             if row.rate or row.counts_requests:
-                self._interval(name, is_probe=False).add(row.rate, row.errors, row.mean_ms)
-        for link in state.links.values():
-            if link.caller == PROBE_CALLER and link.health not in (None, Health.UNKNOWN):
+                # A proxy that is down logs nothing, so only the probes show its failures.
+                errors = row.errors or failing.get(name, 0)
+                self._interval(name, is_probe=False).add(row.rate, errors, row.mean_ms)
+        for link in probes:
+            if link.health not in (None, Health.UNKNOWN):
                 self._interval(link.callee, is_probe=True).add(1, link.errors, link.mean_ms)
 
     def finish(self) -> None:

@@ -107,7 +107,9 @@ def change_markers(changes: Iterable[ChangeRow]) -> list[Marker]:
     ]
 
 
-def render_chart(series: Series, markers: Iterable[Marker], zone: tzinfo | None) -> str:
+def render_chart(
+    series: Series, markers: Iterable[Marker], zone: tzinfo | None, *, with_latest: bool = True
+) -> str:
     """Render a series with its newest and highest values and a time axis; "" if it has no data."""
     peak = max(series.values, default=-1)
     if peak < 0:
@@ -115,7 +117,7 @@ def render_chart(series: Series, markers: Iterable[Marker], zone: tzinfo | None)
     series = _without_empty_start(series)
     newest = series.latest
     last = "no recent data" if newest is None else f"latest {series.describe(newest)}"
-    summary = f"{last}, peak {series.describe(peak)}"
+    summary = f"{f'{last}, ' if with_latest else ''}peak {series.describe(peak)}"
     return (
         f"<figure><figcaption><b>{attribute(series.label)}</b><span>{attribute(summary)}</span>"
         f"</figcaption>{_plot(series, markers, f'{series.label}: {summary}', zone)}</figure>"

@@ -205,10 +205,11 @@ def _chart(view: IncidentView, zone: tzinfo | None) -> str:
     if view.trend is None or sum(it >= 0 for it in view.trend.errors_permille) < 2:
         return ""
     markers = [*view.markers, Marker(view.opened_ms, "opened"), Marker(view.closed_ms, "closed")]
-    errors = render_chart(error_series(view.trend), markers, zone)
+    # The newest interval may have ended before the incident, and would contradict its impact.
+    errors = render_chart(error_series(view.trend), markers, zone, with_latest=False)
     if max(view.trend.errors_permille, default=0) > 0:
         return errors
-    return render_chart(latency_series(view.trend), markers, zone) or errors
+    return render_chart(latency_series(view.trend), markers, zone, with_latest=False) or errors
 
 
 def _fix(view: IncidentView, zone: tzinfo | None) -> str:
@@ -243,6 +244,7 @@ def _actions(view: IncidentView, extras: PageExtras, *, is_stale: bool) -> str:
         summary = (
             f'<p class="lead">Proposed fix: {text(steps)} <a href="#fix">Details</a></p>'
             + "".join(paragraph(it, "caution") for it in brief.warnings)
+            + paragraph(brief.risk, "hint")
         )
     if not (summary or extras.controls or extras.forms):
         return ""
