@@ -66,6 +66,14 @@ def test_probes_fill_a_trend_only_while_there_are_no_requests():
     assert not trend_of((replace(WEB, rate=0.1), failing)).is_probe
 
 
+def test_a_proxy_that_logs_nothing_while_it_is_down_shows_the_errors_of_its_probe():
+    failing = LinkRow("users", "web", 0.0, 1.0, 0.0, 900.0, Health.BROKEN)
+    silent = replace(WEB, counts_requests=True)
+    trend = trend_of((replace(silent, rate=2.0), None), (silent, failing))
+    assert not trend.is_probe
+    assert trend.errors_permille[-2:] == (0, 1_000)
+
+
 def test_a_trend_begins_again_when_the_clock_is_set_back():
     recorder = TrendRecorder()
     for at_ms in (T, T + STEP_MS, T - 3_600_000):
