@@ -63,9 +63,12 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _add_tool_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "--no-log-lines",
+        "--log-lines",
         action="store_true",
-        help="keep log lines out of every result (default: redacted log lines are included)",
+        help=(
+            "send redacted log lines to the assistant and its model (default: only the masked "
+            "templates in incident reports)"
+        ),
     )
     use = parser.add_mutually_exclusive_group()
     use.add_argument(
@@ -102,7 +105,7 @@ def _unix_ms(text: str) -> int:
 def add_client_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``admin mcp``."""
     add_ledger_arguments(parser)
-    parser.set_defaults(incident="", no_log_lines=False, as_of=0, propose_key=None)
+    parser.set_defaults(incident="", log_lines=False, as_of=0, propose_key=None)
     parser.add_argument(
         "--config",
         type=Path,
@@ -181,7 +184,12 @@ def _serve(args: argparse.Namespace) -> int:
             exit_code=2,
         )
     toolbox = InstanceToolbox(
-        ledger, log_lines=not args.no_log_lines, at_ms=args.as_of, proposal_key=args.propose_key
+        ledger,
+        log_lines=args.log_lines,
+        at_ms=args.as_of,
+        proposal_key=args.propose_key,
+        report_templates=True,
+        how_to_enable_logs=f"The user can switch them on by adding --log-lines to {COMMAND} serve mcp.",
     )
     output = sys.stdout
     if isinstance(output, io.TextIOWrapper):

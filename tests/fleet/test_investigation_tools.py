@@ -15,6 +15,7 @@ from mcp.client.stdio import stdio_client
 
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
+from engine.incidents.mcp_tools.investigation import TOOLS
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.fleet.test_ingest_endpoints import _free_port, _prometheus
 from tests.unit.incidents.mcp_tools.live_shop import live_tools
@@ -54,7 +55,7 @@ async def text(client: Client, tool: str, /, **arguments: object) -> str:
 
 async def test_an_assistant_can_call_every_tool_on_a_recording(paths: DataPaths) -> None:
     then = datetime.fromtimestamp(OPEN_MS / 1_000, UTC).isoformat()
-    async with assistant(paths, "--as-of", then, "--no-log-lines") as client:
+    async with assistant(paths, "--as-of", then) as client:
         tools = (await client.list_tools()).tools
         found = {
             it.name: await client.call_tool(it.name, REQUIRED.get(it.name, {})) for it in tools
@@ -63,9 +64,28 @@ async def test_an_assistant_can_call_every_tool_on_a_recording(paths: DataPaths)
     assert all(it.annotations.read_only_hint for it in tools)
     assert {name for name, it in found.items() if it.is_error} == {"promql", "kubernetes"}
     assert "Open incident shop/checkout#1" in found["overview"].content[0].text
-    assert not any(MARKER in it.model_dump_json() for it in found.values())
+    assert not any(MARKER in found[it.name].model_dump_json() for it in TOOLS if it.name in found)
+    assert "--log-lines" in found["log_patterns"].content[0].text
     listed = found["incidents"]
     assert listed.content[0].text.startswith(f"[{listed.structured_content['result_id']}]")
+
+
+async def test_log_lines_need_the_flag_and_the_reports_do_not(paths: DataPaths) -> None:
+    reports = ("ask", "incident", "incidents", "evidence", "what_to_type")
+    async with assistant(paths) as plain, assistant(paths, "--log-lines") as with_logs:
+        without, with_flag = [
+            {name: await text(it, name) for name in (*reports, "log_patterns")}
+            for it in (plain, with_logs)
+        ]
+        offered = [{it.name for it in (await one.list_tools()).tools} for one in (plain, with_logs)]
+        assert (await plain.list_resources()).resources
+
+    assert offered[1] - offered[0] == {"logs"}
+    assert MARKER in with_flag["log_patterns"]
+    assert "--log-lines" not in with_flag["log_patterns"]
+    assert MARKER not in without["log_patterns"]
+    assert "--log-lines" in without["log_patterns"]
+    assert without["incident"] == with_flag["incident"]
 
 
 async def test_only_an_assistant_with_a_key_is_offered_proposals(paths: DataPaths) -> None:
@@ -127,7 +147,7 @@ async def test_an_assistant_reads_kubernetes_without_configuration_values(
         (tmp_path / "config").write_text(json.dumps(config))
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
         monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "kubecache"))
-        async with live_tools(paths) as with_logs, assistant(paths, "--no-log-lines") as client:
+        async with live_tools(paths) as with_logs, assistant(paths) as client:
             pods = await text(client, "kubernetes", kind="pods")
             pod = await text(client, "kubernetes", kind="pods", name="orders-1")
             settings = await text(client, "kubernetes", kind="configmaps", name="settings")

@@ -48,6 +48,8 @@ class InstanceToolbox:
         log_lines: bool,
         at_ms: int = 0,
         proposal_key: Path | None = None,
+        report_templates: bool = False,
+        how_to_enable_logs: str = "",
     ) -> None:
         """Set up the tools without reading anything.
 
@@ -56,16 +58,26 @@ class InstanceToolbox:
             log_lines: Whether results may contain log lines and log templates.
             at_ms: A Unix time. If set, the tools use only the data that was stored until then.
             proposal_key: An API client's key file. With it, and without ``at_ms``, the model may propose actions.
+            report_templates: Whether the reports on incidents, such as ``ask`` and ``incident``,
+                keep their log templates even without ``log_lines``. They never have real lines.
+            how_to_enable_logs: A sentence for the results from which log lines are left out.
         """
         self._ledger = ledger
         self._log_lines = log_lines
         self._at_ms = at_ms
         self._source = MomentSource(at_ms)
         self._numbers = itertools.count(1)
-        self._is_restricted = bool(at_ms) or not log_lines
+        self._templates = log_lines or report_templates
+        self._logs_off = (
+            f"Log lines are switched off. {how_to_enable_logs}"
+            if how_to_enable_logs and not log_lines
+            else ""
+        )
+        self._is_restricted = bool(at_ms) or not self._templates
         self._backend = LedgerToolBackend(ledger, self._visible if self._is_restricted else None)
         omitted = {
-            *(() if log_lines else (*_PROSE_TOOLS, investigation.LOG_TOOL)),
+            *(() if log_lines else (investigation.LOG_TOOL,)),
+            *(() if self._templates else _PROSE_TOOLS),
             *(_LEDGER_END_TOOLS if at_ms else ()),
         }
         reports = definitions.tools(self._backend, lambda: at_ms or SystemClock().unix_ms())
@@ -85,7 +97,7 @@ class InstanceToolbox:
             spec = tool.spec
             return replace(
                 spec,
-                may_contain_logs=self._log_lines and tool.name in _QUOTING_TOOLS,
+                may_contain_logs=self._templates and tool.name in _QUOTING_TOOLS,
                 output_schema=spec.output_schema and results.with_id_field(spec.output_schema),
             )
         description = tool.description
@@ -104,6 +116,8 @@ class InstanceToolbox:
         tool = self._tools.get(name)
         result_id = f"{name if tool is not None else 'error'}-{next(self._numbers)}"
         try:
+            if name == investigation.LOG_TOOL and self._logs_off:
+                raise Malformed(self._logs_off)
             if tool is None:
                 raise Malformed(f"there is no such tool; the tools are: {', '.join(self._tools)}")
             given = _convert(arguments, tool.takes)
@@ -148,7 +162,8 @@ class InstanceToolbox:
                 moment, lambda: asyncio.to_thread(self._incidents, ledger), self._log_lines
             )
             found = await tool.call(context, given)
-        found = Diagnostics(found.lines, (*moment.gaps, *found.missing))
+        withheld = (self._logs_off,) if self._logs_off and tool.may_contain_logs else ()
+        found = Diagnostics(found.lines, (*withheld, *moment.gaps, *found.missing))
         return results.tool_result(result_id, found, log_lines=self._log_lines)
 
     async def _report(self, result_id: str, tool: McpTool[Any], given: object) -> ToolResult:
@@ -158,7 +173,7 @@ class InstanceToolbox:
             result_id,
             Diagnostics(tuple(text.splitlines())),
             None if isinstance(found, str) else msgspec.to_builtins(found.values),
-            log_lines=self._log_lines,
+            log_lines=self._templates,
             max_characters=results.MAX_REPORT_CHARACTERS,
         )
 
@@ -170,7 +185,7 @@ class InstanceToolbox:
         if self._at_ms:
             rows = incidents_at(rows, self._source.recorded(self._ledger()))
         # An incident's search words include log lines, which a search would reveal word by word.
-        return rows if self._log_lines else [replace(it, words=()) for it in rows]
+        return rows if self._templates else [replace(it, words=()) for it in rows]
 
 
 def _convert(arguments: Mapping[str, object], takes: type[msgspec.Struct]) -> object:
