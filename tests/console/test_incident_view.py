@@ -223,7 +223,7 @@ async def test_a_requested_action_is_the_one_whose_command_was_displayed(stage: 
         await until(lambda: "Restart 1" in words(app))
         actions.reverse()
         await press(pilot, "down", "enter")
-        await until(lambda: "(on web1) $ restart-1" in words(app))
+        await until(lambda: "(on web1) → restart-1" in words(app))
         await press(pilot, "y")
         await until(lambda: stage.commands)
 
