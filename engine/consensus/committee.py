@@ -91,6 +91,12 @@ class Committee:
             following.quorum = self.quorum
         return following
 
+    def clear_caches(self) -> None:
+        """Release the cached messages and batches. An epoch's committee is kept after the epoch ends."""
+        self._messages.clear()
+        self._submissions.clear()
+        self.digest_of.cache_clear()
+
     def key_of(self, replica: int) -> bytes:
         """Return the public key of the replica with this number."""
         return self._keys[replica]

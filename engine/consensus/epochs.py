@@ -18,6 +18,7 @@ from engine.consensus.cluster.epoch_changes import (
     EpochConfig,
     OperatorChange,
 )
+from engine.consensus.cluster.epoch_history import StoredEpoch, expand_epoch, shorten_epoch
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.committee import Committee
@@ -33,7 +34,7 @@ _TAGS = tuple(encode(it.__struct_config__.tag) for it in get_args(Change))
 class SavedEpochState(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Epoch state that is stored with a ledger, so that the ledger need not be read from the start."""
 
-    charters: tuple[EpochConfig, ...] = ()
+    charters: tuple[StoredEpoch, ...] = ()
     pending: tuple[OperatorChange | AgentSighting | KeyIssuer, ...] = ()
     first: int = 0
     used: tuple[bytes, ...] = ()
@@ -64,8 +65,10 @@ class Epochs:
         """The number of the last processed entry, and the chain digest after it."""
         self.boundary: int | None = None
         """The number of the current epoch's last entry, or None while no change is pending."""
-        for charter in kept.charters if kept else ():
-            self._begin(charter)
+        self._stored: list[StoredEpoch] = []
+        """The configurations of all epochs after the first, in their stored form."""
+        for stored in kept.charters if kept else ():
+            self._begin(stored)
         if kept is not None:
             self._changes.resume(kept.pending, kept.first, kept.used)
             self.boundary = self._changes.boundary
@@ -132,18 +135,21 @@ class Epochs:
                     break
         if entry.sequence_number != self.boundary:
             return False
-        self._begin(self._changes.charter(self.head[1]))
+        self._begin(shorten_epoch(self._changes.charter(self.head[1]), self.constitution))
         self.head = self.constitution.base
         return True
 
     def kept(self) -> SavedEpochState:
         """Return the epoch configurations and pending changes to save, so that tracking can resume."""
-        charters = tuple(it for it in self.constitutions if isinstance(it, EpochConfig))
-        changes = self._changes
+        charters, changes = tuple(self._stored), self._changes
         ordered = tuple(changes.ordered)
         return SavedEpochState(charters, ordered, changes.first, tuple(sorted(changes.used)))
 
-    def _begin(self, charter: EpochConfig) -> None:
+    def _begin(self, stored: StoredEpoch) -> None:
+        charter = expand_epoch(stored, self.constitution)
+        self._stored.append(stored)
+        if len(self.committees) > 1:
+            self.committees[-2].clear_caches()  # Messages of the epoch that ends may still arrive.
         self._changes, self.boundary = self._changes.following(charter), None
         self.committees.append(self.committee.amended(charter))
 

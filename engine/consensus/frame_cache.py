@@ -32,6 +32,11 @@ class VerifiedFrameCache(Generic[DecodedT]):
         """Return the number of cached frames."""
         return len(self._known)
 
+    def clear(self) -> None:
+        """Evict all messages."""
+        self._room += sum(len(it) + ENTRY_OVERHEAD_BYTES for it in self._known)
+        self._known.clear()
+
     def keep(self, frame: bytes, meaning: DecodedT) -> None:
         """Cache the decoded value of a message whose signature was verified.
 

@@ -105,9 +105,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                 )
                 actuator.before_action = evidence.before_action
                 actuator.bound = binding_digests(settings_of(paths, fleet))
-                for charter in known:
-                    actuator.begin(charter)
-                actuator.another_fleet.clear()
+                actuator.resume(known)
                 discovery.is_outdated = actuator.another_fleet.is_set
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
@@ -152,8 +150,7 @@ async def _serve_bus(
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
         submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
-        for charter in actuator.constitutions[1:]:
-            submitter.speak_in(charter)
+        submitter.speak_in(actuator.constitutions[-1])
         submitter.on_charter = lambda began: actuator.begin(began.charter)
         ordered.reached_by(submitter)
         sync = FreezeSync(actuator, ACTUATOR, signer, Ed25519Verifier(), bus)

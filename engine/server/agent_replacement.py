@@ -21,6 +21,7 @@ from engine.consensus.cluster.agent_generations import (
     claimed_generations,
     generations,
 )
+from engine.consensus.cluster.epoch_history import share_with_previous
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import (
     ChangeStatusRequest,
@@ -218,11 +219,13 @@ class AgentReplacementManager:
             self._hand_over_where_due()
 
     def _note_beginning(self, began: EpochStartProof) -> bool:
+        previous = self._began[-1].charter if self._began else self._committee.genesis
         try:
             self._committee = next_committee(began, self._committee)
         except FrameRejected:
             return False
-        self._began.append(began)
+        charter = share_with_previous(began.charter, previous)
+        self._began.append(EpochStartProof(charter, began.proof))
         return True
 
     # --- Operator requests ------------------------------------------------------------------------

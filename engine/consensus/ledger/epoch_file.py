@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_history import StoredEpoch, expand_epoch, shorten_epoch
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected
@@ -22,12 +23,28 @@ from engine.core.signing import Verifier
 EPOCHS_FILE_NAME = "charters.json"
 """Name of the file, which is stored next to ``genesis.json``."""
 
-_json = msgspec.json.Decoder(tuple[EpochStartProof, ...])
+
+class _StoredProof(
+    msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="began"
+):
+    """An ``EpochStartProof`` whose configuration may be a difference from the previous one."""
+
+    charter: StoredEpoch
+    proof: tuple[bytes, ...]
+
+
+_json = msgspec.json.Decoder(tuple[_StoredProof, ...])
 
 
 def write_epoch_proofs(path: Path, beginnings: Sequence[EpochStartProof]) -> None:
     """Atomically write the epoch configurations with their proofs."""
-    replace_file(path, msgspec.json.format(msgspec.json.encode(tuple(beginnings)), indent=2))
+    previous = (None, *(it.charter for it in beginnings))
+    lines = (
+        msgspec.json.encode(_StoredProof(shorten_epoch(it.charter, before), it.proof))
+        for it, before in zip(beginnings, previous, strict=False)
+    )
+    text = b",\n".join(msgspec.json.format(it, indent=0) for it in lines)
+    replace_file(path, b"[\n" + text + b"\n]\n")
 
 
 def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
@@ -39,10 +56,14 @@ def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
         Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
-        return _json.decode(path.read_bytes())
+        found: list[EpochStartProof] = []
+        for it in _json.decode(path.read_bytes()):
+            charter = expand_epoch(it.charter, found[-1].charter if found else None)
+            found.append(EpochStartProof(charter, it.proof))
+        return tuple(found)
     except FileNotFoundError:
         return ()
-    except (OSError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except (OSError, Malformed, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(
             f"{path}: invalid epoch configurations: {error}. Remove the file, and the "
             "engine will write it again."

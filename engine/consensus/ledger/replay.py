@@ -129,7 +129,8 @@ class Replay:
             agent: [(submission_in(frame), frame) for frame in frames]
             for agent, frames in parts["memory"].items()
         }
-        state_digests.restore_state(self.council, parts["council"], kept.charters)
+        charters = [it for it in epochs.constitutions if isinstance(it, EpochConfig)]
+        state_digests.restore_state(self.council, parts["council"], charters)
         self.epochs, self.proofs = epochs, parts["proofs"]
         self._clients = ClientTable.knowing(parts["clients"])
         self._memory.resume(heard)

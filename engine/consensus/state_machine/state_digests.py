@@ -67,8 +67,10 @@ def restore_state(
     """
     law, changes, constitutions = docket.law, docket.changes, list(docket.constitutions)
     for charter in charters:
-        law, changes = effective_policy_of(charter, docket.founding), changes.following(charter)
+        changes = changes.following(charter)
         constitutions.append(charter)
+    if isinstance(constitutions[-1], EpochConfig):
+        law = effective_policy_of(constitutions[-1], docket.founding)
     if set(standing) != {"changes", *_names_in(docket, law.catalogue.version)}:
         # There is no safe default for a field that the snapshot lacks.
         raise Malformed("the state machine has different fields in this release")

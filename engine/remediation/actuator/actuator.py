@@ -21,7 +21,8 @@ from engine.consensus.client import Overloaded
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.effective_policy import EffectivePolicy, initial_effective_policy
-from engine.consensus.cluster.epoch_config import amendments_of, effective_policy_of
+from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of, effective_policy_of
+from engine.consensus.cluster.epoch_history import share_with_previous
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import SLOW_STEP_MS, Rules
@@ -128,8 +129,9 @@ class Actuator:
         """
         self._place = place
         self._constitutions: list[Genesis] = [genesis]
-        self._laws = [initial_effective_policy(genesis, rules, manifest)]
-        """The effective policy, fleet and catalogue of each verified epoch."""
+        self._initial_policy = initial_effective_policy(genesis, rules, manifest)
+        self._law = self._initial_policy
+        """The automation rules, monitored services and action catalogue that apply now."""
         self._verifier = verifier
         self._journal = journal
         self._executor = executor
@@ -169,10 +171,13 @@ class Actuator:
         """The newest epoch configuration that this actuator has verified."""
         return self._constitutions[-1]
 
-    @property
-    def _law(self) -> EffectivePolicy:
-        """The automation rules, monitored services and action catalogue that apply now."""
-        return self._laws[-1]
+    def _policy_in(self, epoch: int) -> EffectivePolicy:
+        """Return the effective policy of a verified epoch, or the current one for any other number."""
+        if not 0 <= epoch < len(self._constitutions) - 1:
+            return self._law
+        if epoch == 0:
+            return self._initial_policy
+        return effective_policy_of(self._constitutions[epoch], self._initial_policy)
 
     @property
     def is_frozen(self) -> bool:
@@ -201,10 +206,18 @@ class Actuator:
         """
         assert charter.epoch == len(self._constitutions), "epochs begin in order"
         log.warning("epoch_begins", epoch=charter.epoch)
-        self._constitutions.append(charter)
-        self._laws.append(effective_policy_of(charter, self._laws[0]))
-        if self._laws[-1].fleet.watched != self._laws[-2].fleet.watched:
+        if isinstance(charter, EpochConfig):
+            charter = share_with_previous(charter, self._genesis)
+        before = self._law
+        self.resume([charter])
+        if self._law.fleet.watched != before.fleet.watched:
             self.another_fleet.set()
+
+    def resume(self, charters: Sequence[Genesis]) -> None:
+        """Continue after the given epochs, which were verified before the executors were opened."""
+        if charters:
+            self._constitutions += charters
+            self._law = effective_policy_of(self._genesis, self._initial_policy)
 
     async def settle(self) -> None:
         """Finish the remediation steps that a crash interrupted. Call this once, before any request."""
@@ -391,7 +404,7 @@ class Actuator:
         If that epoch is unknown, return the current policy.
         """
         epoch = order.certificate.body.epoch
-        return self._laws[epoch] if 0 <= epoch < len(self._laws) else self._law
+        return self._policy_in(epoch)
 
     def _objection_now(self, order: ActionRequest, conditions: ExecutionConditions) -> str:
         mode = self._law.mode(order.certificate.plan)
@@ -595,7 +608,7 @@ class Actuator:
         if is_freeze and operator in amendments.devices:  # A device can never unfreeze.
             key, operator = amendments.devices[operator], amendments.operator_of(operator)
         self._require_signature(signed, submission, key)
-        if not self._laws[epoch].lets(operator, OperatorRole.RESPOND):
+        if not self._policy_in(epoch).lets(operator, OperatorRole.RESPOND):
             raise Malformed("this operator's role does not allow the operation")
 
     def _require_signature(self, signed: Signed, submission: Submission, key: bytes | None) -> None:

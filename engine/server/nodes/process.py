@@ -100,9 +100,7 @@ async def _run_until_fleet_changes(
             actuator = Actuator(
                 *(*founding, Ed25519Verifier(), journal, executor, ordered, clock), place=place
             )
-            for charter in charters:
-                actuator.begin(charter)
-            actuator.another_fleet.clear()
+            actuator.resume(charters)
             bus = await _connect_bus(papers, hosting)
             try:
                 heard = AgentContacts(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())

@@ -1,0 +1,94 @@
+"""The compact form in which a sequence of epoch configurations is stored. No I/O.
+
+Each configuration repeats all changes since bootstrap, and workloads may come and go many times a
+day. An epoch that changes only workloads is therefore stored as its difference from the previous one.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import Malformed
+from engine.core.types import AddedWorkload, Digest, RemovedWorkload
+
+__all__ = ["StoredEpoch", "expand_epoch", "share_with_previous", "shorten_epoch"]
+
+_Workload = TypeVar("_Workload", AddedWorkload, RemovedWorkload)
+
+
+class WorkloadEpoch(NamedTuple):
+    """How an epoch's lists of added and removed workloads differ from those of the previous epoch."""
+
+    after: int
+    chain: Digest
+    added_dropped: tuple[int, ...]
+    """The positions of the entries that have left the list of added workloads."""
+    added_appended: tuple[AddedWorkload, ...]
+    removed_dropped: tuple[int, ...]
+    removed_appended: tuple[RemovedWorkload, ...]
+
+
+StoredEpoch = EpochConfig | WorkloadEpoch
+
+
+def shorten_epoch(config: EpochConfig, previous: Genesis | None) -> StoredEpoch:
+    """Return the difference from ``previous`` if only workloads have changed, or else ``config``."""
+    if not isinstance(previous, EpochConfig):
+        return config
+    old, new = previous.amendments.workloads, config.amendments.workloads
+    if not any((*old, *new)):
+        return config  # Formats before 4.4 have no workloads, and their stored form is fixed.
+    added, removed = _difference(old.added, new.added), _difference(old.removed, new.removed)
+    short = WorkloadEpoch(config.after, config.chain, *added, *removed)
+    return short if expand_epoch(short, previous) == config else config
+
+
+def expand_epoch(stored: StoredEpoch, previous: Genesis | None) -> EpochConfig:
+    """Return the whole configuration. It shares its unchanged parts with ``previous``.
+
+    Raises:
+        Malformed: ``stored`` is a difference, but no epoch precedes it.
+    """
+    if isinstance(stored, EpochConfig):
+        return stored
+    if not isinstance(previous, EpochConfig):
+        raise Malformed("the configuration of epoch 1 is incomplete")
+    old = previous.amendments
+    amendments = replace(
+        old,
+        added_workloads=_changed(old.added_workloads, stored.added_dropped, stored.added_appended),
+        removed_workloads=_changed(
+            old.removed_workloads, stored.removed_dropped, stored.removed_appended
+        ),
+    )
+    begins = AmendedEpochStart(stored.chain, amendments)
+    return replace(previous, epoch=previous.epoch + 1, after=stored.after, begins=begins)
+
+
+def share_with_previous(config: EpochConfig, previous: Genesis) -> EpochConfig:
+    """Return an equal configuration that needs no memory for the workloads that ``previous`` has."""
+    return expand_epoch(shorten_epoch(config, previous), previous)
+
+
+def _difference(
+    old: Sequence[_Workload], new: Sequence[_Workload]
+) -> tuple[tuple[int, ...], tuple[_Workload, ...]]:
+    """Return the positions to drop from ``old``, and the entries to append, so that ``new`` results."""
+    dropped, kept = list[int](), 0
+    for position, it in enumerate(old):
+        if kept < len(new) and new[kept] == it:
+            kept += 1
+        else:
+            dropped.append(position)
+    return tuple(dropped), tuple(new[kept:])
+
+
+def _changed(
+    old: tuple[_Workload, ...], dropped: Sequence[int], appended: tuple[_Workload, ...]
+) -> tuple[_Workload, ...]:
+    if gone := set(dropped):
+        old = tuple(it for position, it in enumerate(old) if position not in gone)
+    return old + appended
