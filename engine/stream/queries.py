@@ -278,6 +278,17 @@ QUERY_KINDS = (
 )
 
 
+def reads_monitored_system(query: Query) -> bool:
+    """Check whether ``query`` makes the engine or the actuator use its credentials to read anew."""
+    match query:
+        case ChecksQuery():
+            return query.run_now
+        case SnapshotQuery():
+            return not query.incident
+        case _:
+            return isinstance(query, KubernetesQuery | PromqlQuery)
+
+
 class QueryFailed(Exception):
     """A query has no answer. The message says why, in words for the user."""
 

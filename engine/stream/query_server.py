@@ -7,9 +7,16 @@ from dataclasses import dataclass, field
 import msgspec
 import structlog
 
+from engine.core.net.access import AccessScope
 from engine.stream.client import ConnectedClient
 from engine.stream.pace import TokenBucket
-from engine.stream.queries import Query, QueryFailed, QuerySource, answer_query
+from engine.stream.queries import (
+    Query,
+    QueryFailed,
+    QuerySource,
+    answer_query,
+    reads_monitored_system,
+)
 from engine.stream.wire import (
     MAX_ANSWER_BYTES,
     MAX_PENDING_QUERIES,
@@ -71,7 +78,8 @@ class QueryServer:
 
     async def _answer(self, client: ConnectedClient, request: QueryRequest) -> None:
         try:
-            answer = QueryAnswer(request.id, msgspec.Raw(await self._result(request.query)))
+            result = await self._result(request.query, client.peer.grant.scope)
+            answer = QueryAnswer(request.id, msgspec.Raw(result))
         except QueryFailed as error:
             answer = QueryAnswer(request.id, error=str(error))
         except (
@@ -83,13 +91,18 @@ class QueryServer:
             )
         _send(client, answer)
 
-    async def _result(self, encoded: msgspec.Raw) -> bytes:
+    async def _result(self, encoded: msgspec.Raw, scope: AccessScope) -> bytes:
         if len(encoded) > MAX_QUERY_BYTES:
             raise QueryFailed(f"the query has {len(encoded)} bytes; the limit is {MAX_QUERY_BYTES}")
         try:
             query: Query = _decoder.decode(encoded)
         except (msgspec.DecodeError, UnicodeError) as error:
             raise QueryFailed(f"invalid query: {error}") from None
+        if scope < AccessScope.OPERATOR and reads_monitored_system(query):
+            raise QueryFailed(
+                "this query reads the monitored system, which a viewer token may not do; use a "
+                "token with the scope operator"
+            )
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
                 result = msgspec.json.encode(await answer_query(self._source, query))

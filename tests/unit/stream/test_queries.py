@@ -2,23 +2,29 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import msgspec
 import pytest
 
+from engine.core.net.access import AccessScope, Grant, sign
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.hub import Hub
 from engine.stream.link import ConnectionTarget, StreamSubscription, connected
 from engine.stream.queries import (
+    ChecksQuery,
+    Diagnostics,
     HistoryQuery,
     IncidentHistory,
+    KubernetesQuery,
     LogEntry,
     LogPage,
     LogQuery,
+    PromqlQuery,
     QueryFailed,
     ServiceDetails,
     ServiceQuery,
+    SnapshotQuery,
 )
 from engine.stream.state import NO_DATA, GapRow, Health, HostRow, ScreenState, TrendRow
 from engine.stream.wire import (
@@ -70,10 +76,10 @@ async def _refuse(command: SignedCommand) -> CommandReply:
 
 
 @asynccontextmanager
-async def _linked(answers, form=BINARY) -> AsyncGenerator[tuple[Hub, RecordingClient]]:
+async def _linked(answers, form=BINARY, token=TOKEN) -> AsyncGenerator[tuple[Hub, RecordingClient]]:
     async with Hub(token=TOKEN, epoch=1, on_command=_refuse, queries=answers).serving() as hub:
         hub.publish(ScreenState(at_ms=1))
-        target = ConnectionTarget(hub.address, TOKEN)
+        target = ConnectionTarget(hub.address, token)
         async with RecordingClient(lambda: target, StreamSubscription(form=form)) as client:
             await until(lambda: client.state is not None)
             yield hub, client
@@ -175,3 +181,24 @@ async def test_the_engine_rejects_unknown_queries_and_too_many():
         assert "invalid query" in await error_of(b'{"query":"drop"}')
         slow = [b'{"query":"history"}'] * (MAX_PENDING_QUERIES + 1)
         assert "too many queries" in await error_of(*slow)
+
+
+class DiagnosticAnswers(Answers):
+    changes = change = incident = Answers.service
+
+    async def diagnose(self, _query):
+        return Diagnostics(("read",))
+
+
+@pytest.mark.parametrize("scope", [AccessScope.VIEWER, AccessScope.OPERATOR])
+async def test_a_viewer_gets_stored_data_but_cannot_read_the_monitored_system(scope):
+    stored = [ChecksQuery(), SnapshotQuery(incident="shop/api#1")]
+    live = [PromqlQuery("up"), KubernetesQuery("pods"), SnapshotQuery(), ChecksQuery(run_now=True)]
+    answered = []
+    async with _linked(DiagnosticAnswers(), token=sign(TOKEN, Grant(scope))) as (_, client):
+        for query in (*stored, *live):
+            with suppress(QueryFailed):
+                await client.link.queries.diagnose(query)
+                answered.append(query)
+
+    assert answered == (stored if scope is AccessScope.VIEWER else [*stored, *live])
