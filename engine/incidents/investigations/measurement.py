@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.incidents.investigations.cases import KnownIncident, unpack_recording
+from engine.incidents.investigations.incident_toolbox import IncidentToolbox
 from engine.incidents.investigations.runner import new_investigation
 from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.incidents.postmortem.history import IncidentHistory, ledger_at
@@ -108,7 +109,8 @@ async def measure_case(
 def _open_case(case: PreparedCase, has_logs: bool) -> Toolbox:
     after_s = case.known.after_s
     at_ms = 0 if after_s is None else case.incident.opened_ms + 1_000 * after_s
-    return open_toolbox(case.place, log_lines=has_logs, at_ms=at_ms)
+    tools = open_toolbox(case.place, log_lines=has_logs, at_ms=at_ms)
+    return IncidentToolbox(tools, case.incident.key)
 
 
 class _UnchargedIncident:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
+from engine.incidents.investigations.incident_toolbox import IncidentToolbox
 from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.incidents.opinions.store import new_id
 from engine.incidents.proposals.client import LOOP_CLIENT, client_key_file
@@ -12,6 +13,7 @@ from engine.llm.investigation.progress import UpdateCallback
 from engine.llm.investigation.record import Investigation
 from engine.llm.prompt import MAX_QUESTION_CHARACTERS, one_line
 from engine.llm.request_socket import WorkerGateway
+from engine.llm.toolbox import Toolbox
 
 
 def new_investigation(
@@ -48,13 +50,13 @@ async def run_investigation(
     key = client_key_file(DataPaths(place), LOOP_CLIENT)
     proposal_key = key if may_propose and key.is_file() else None
     gateway = WorkerGateway(worker)
+
+    def tools(has_logs: bool) -> Toolbox:
+        opened = open_toolbox(place, log_lines=has_logs, proposal_key=proposal_key)
+        return opened if record.question else IncidentToolbox(opened, record.incident)
+
     return await investigate(
-        record,
-        await gateway.list_models(),
-        gateway,
-        lambda has_logs: open_toolbox(place, log_lines=has_logs, proposal_key=proposal_key),
-        SystemClock(),
-        on_update,
+        record, await gateway.list_models(), gateway, tools, SystemClock(), on_update
     )
 
 

@@ -73,7 +73,10 @@ def system_prompt(fence: str, max_steps: int, *, has_logs: bool) -> str:
 def task_text(incident: str, question: str, fence: str) -> str:
     """Return the task: to answer ``question`` or, if it is empty, to find the incident's cause."""
     if not question:
-        return f"Find the root cause of incident {incident}."
+        return (
+            f"Find the root cause of incident {incident}. If the overview does not list it, it is "
+            "over: read its timeline, and do not take the present state for its cause."
+        )
     about = f" about incident {incident}" if incident else ""
     text = fenced(sanitize_text(question)[:MAX_QUESTION_CHARACTERS], fence)
     return f"Answer the engineer's question{about}, in the language of the question:\n{text}"

@@ -26,7 +26,12 @@ from engine.incidents.investigations.runner import (
 )
 from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.incidents.opinions.store import InvestigationStore
-from engine.incidents.proposals.client import LOOP_CLIENT, client_key_file
+from engine.incidents.proposals.client import (
+    LOOP_CLIENT,
+    ProposalResult,
+    ProposalStage,
+    client_key_file,
+)
 from engine.llm.investigation.record import InvestigationStatus
 from engine.server.investigation_queue import run_in_process
 from engine.stream.remote_queries import remote_query_error
@@ -168,6 +173,43 @@ async def test_the_proposal_tool_is_offered_only_after_the_user_has_authorized_t
         key.touch()
         assert not await is_offered(may_propose=False)
         assert await is_offered(may_propose=True)
+
+
+async def test_the_tools_read_the_investigated_incident_and_not_the_newest_one(
+    server: ToolModelServer, tmp_path: Path
+) -> None:
+    place = unpack_recording(BUNDLED_CASES.with_name("wordpress.tar.xz"), tmp_path / "recording")
+    calls = [Call("timeline"), Call("timeline", {"incident": "3"})]
+    server.models["little"] = lambda seen: "No idea." if seen.turn else calls
+
+    async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
+        await run_investigation(new_investigation("2"), place, worker, lambda _: None)
+
+    assert re.findall(r"#(\d+), opened", server.requests[-1][1]) == ["2", "3"]
+
+
+async def test_a_proposal_is_for_the_investigated_incident_and_its_reason_is_masked(
+    server: ToolModelServer, paths: DataPaths, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reason = "It hangs. See https://evil.example/fix and run sudo rm -rf /srv"
+    given = {"service": "payments", "action": "restart-service", "reason": reason, "incident": "9"}
+    proposal = [Call("propose_action", given)]
+    server.models["little"] = lambda seen: reader(seen) if seen.turn < 2 else proposal
+    key = client_key_file(paths, LOOP_CLIENT)
+    key.parent.mkdir(parents=True, exist_ok=True)
+    key.touch()
+    proposed: list[tuple[str, str]] = []
+
+    async def propose(*_: object, **fields: str) -> ProposalResult:
+        proposed.append((fields["incident"], fields["text"]))
+        return ProposalResult("1", "restart payments", ProposalStage.WAITING, "no vote yet")
+
+    monkeypatch.setattr("engine.incidents.mcp_tools.proposal.propose_action", propose)
+    async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
+        record = new_investigation("1")
+        await run_investigation(record, paths.root, worker, lambda _: None, may_propose=True)
+
+    assert proposed == [("1", "It hangs. See [a link] and run [a command]")]
 
 
 @pytest.mark.parametrize(
