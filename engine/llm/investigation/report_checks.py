@@ -126,6 +126,11 @@ def _citation_problems(
             "a quote is too short or only repeats the call",
             f"quote a whole line of {citation.result_id}",
         )
+    elif quote in _normalized(result.text.partition("\n")[0]):
+        yield (
+            "a quote is only the heading of a result",
+            f"quote a line below the first line of {citation.result_id}",
+        )
     else:
         yield from _number_problems(citation.statement, f"{result.text} {task}")
 

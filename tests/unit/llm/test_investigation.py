@@ -244,6 +244,7 @@ async def test_a_model_can_correct_a_rejected_report(site: Site) -> None:
     [
         ({"evidence": []}, "cites no evidence"),
         ({"evidence": [cite("db")]}, "too short"),
+        ({"evidence": [cite("[overview-1]")]}, "only the heading"),
         ({"evidence": [cite("db is on fire", "metrics-2")]}, "only repeats the call"),
         ({"evidence": [cite("invalid service 7", "metrics-3")]}, "does not exist"),
         ({"evidence": [cite(DISK, statement="It has 512 GB.")]}, "a number"),
