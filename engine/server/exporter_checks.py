@@ -3,6 +3,8 @@
 import asyncio
 import socket
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
 
 from msgspec.structs import replace
 
@@ -31,6 +33,31 @@ from engine.telemetry.promql.reading import ServerReading
 from engine.telemetry.promql.syntax import WINDOW, any_of
 from engine.telemetry.service_names import ServiceNames
 
+MAX_SERVERS = 16
+"""Maximum number of Prometheus servers whose history is kept across changes of the fleet."""
+
+
+@dataclass
+class ExporterHistory:
+    """What the checks of one server's exporters have seen so far."""
+
+    exporters: dict[type[ExporterChecks], ExporterChecks] = field(
+        default_factory=dict[type[ExporterChecks], ExporterChecks]
+    )
+    """All exporters that the server has ever had, so that one that disappears is reported."""
+    reported: set[str] = field(default_factory=set[str])
+    """The checks that have had a finding."""
+
+
+@lru_cache(MAX_SERVERS)
+def _history_of(_server: PrometheusConfig) -> ExporterHistory:
+    """Return this process's history of a server.
+
+    Each change of the fleet creates new collectors. Without the history, they would report a
+    lasting outage as over until it has lasted long enough again.
+    """
+    return ExporterHistory()
+
 
 def service_names(manifest: Manifest, settings: EngineSettings) -> ServiceNames:
     """Return the matcher for the monitored services, with their environment and namespaces."""
@@ -50,7 +77,9 @@ def exporter_collectors(
     own = (socket.gethostname().partition(".")[0],) if is_checked else ()
     names, managed = service_names(manifest, settings), on_this_machine(settings.resources)
     return [
-        ExporterCollector(it, names, managed=frozenset(managed), own_hosts=own)
+        ExporterCollector(
+            it, names, managed=frozenset(managed), own_hosts=own, history=_history_of(it)
+        )
         for it in settings.prometheus
         if it.discovers
     ]
@@ -68,6 +97,7 @@ class ExporterCollector(Collector):
         *,
         managed: Collection[str] = (),
         own_hosts: Collection[str] = (),
+        history: ExporterHistory | None = None,
     ) -> None:
         """Leave out what is read directly: the state of the ``managed`` services, and ``own_hosts``."""
         self.name = f"exporters at {mask_url_passwords(server.url)} {server.tenant}".strip()
@@ -75,9 +105,8 @@ class ExporterCollector(Collector):
         self.interval_s = self.deep_interval_s = server.step_s
         self._server, self._managed, self._own_hosts = server, managed, own_hosts
         self._live = LiveReading(server, names)
-        self._exporters: dict[type[ExporterChecks], ExporterChecks] = {}
-        """All exporters that the server has ever had, so that one that disappears is reported."""
-        self._reported = set[str]()
+        history = history or ExporterHistory()
+        self._exporters, self._reported = history.exporters, history.reported
 
     @property
     def covered(self) -> tuple[str, ...]:

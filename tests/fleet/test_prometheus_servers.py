@@ -15,17 +15,23 @@ import pytest
 
 from engine.checks.collector import CheckContext
 from engine.checks.model import FindingSeverity
+from engine.config.loader import manifest_of, prepare, settings_of
+from engine.core.paths import DataPaths
 from engine.incidents.backtest import prometheus_client
 from engine.incidents.backtest.query_plan import TimeChunk
 from engine.incidents.backtest.response_cache import PrometheusResponseCache
 from engine.incidents.backtest.responses import build_sample_grid
-from engine.server.exporter_checks import ExporterCollector
+from engine.server.executors import open_executor
+from engine.server.exporter_checks import ExporterCollector, exporter_collectors
+from engine.server.live_telemetry import LiveTelemetrySources
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.telemetry.samples import ChecksObservation
 from engine.telemetry.service_names import ServiceNames
 from tests.fleet import mixed_history as shop
+from tests.until import until
 
 pytestmark = pytest.mark.fleet
 FROM_S = (int(time.time()) // 3_600 - 8) * 3_600
@@ -213,3 +219,51 @@ def test_the_live_collector_reports_a_full_disk_and_then_missing_data(server):
     assert [(it.check, it.service) for it in critical] == [("disk.full", "postgres")]
     assert during.unavailable == ()
     assert "node_exporter" in {it.name for it in after.unavailable}
+
+
+def instance(server: PrometheusConfig, folder: Path) -> DataPaths:
+    """Return a data directory whose settings have only the services and the server."""
+    file, paths = folder / "shop.toml", DataPaths(folder / "data")
+    services = "".join(f'[[service]]\nname = "{it}"\n' for it in SERVICES)
+    file.write_text(f'[[prometheus]]\nurl = "{server.url}"\nstep_s = 60\n{services}')
+    paths.actuator.mkdir(parents=True)
+    prepare(file, paths)
+    return paths
+
+
+def test_a_change_of_the_fleet_does_not_end_a_probes_outage(server, tmp_path):
+    paths = instance(server, tmp_path)
+
+    def critical_checks(*minutes: int) -> set[str]:
+        (new,) = exporter_collectors(manifest_of(paths), settings_of(paths), checks_machine=False)
+        *_, last = (new.collect(CheckContext(now_ms=FixedClock(it).unix_ms())) for it in minutes)
+        return {it.check for it in last.findings if it.severity is FindingSeverity.CRITICAL}
+
+    start = shop.EXPIRED.start
+    assert "probe.failed" in critical_checks(start - 2, start + 4, start + 6)
+    assert "probe.failed" in critical_checks(start + 7)
+
+
+async def test_the_settings_alone_bring_findings_and_rates_to_an_agent(server, tmp_path):
+    paths, clock = instance(server, tmp_path), FixedClock(shop.DISK_FULL.start + 5)
+    seen, points = [], []
+    sources = LiveTelemetrySources(
+        *(settings_of(paths), paths, 0, "agent", seen.append, clock),
+        manifest=manifest_of(paths),
+        remember=points.append,
+    )
+
+    def critical() -> set[tuple[str, str]]:
+        reports = (it.report for it in seen if isinstance(it, ChecksObservation))
+        found = (it for report in reports for it in report.findings)
+        return {(it.check, it.service) for it in found if it.severity is FindingSeverity.CRITICAL}
+
+    async with open_executor(paths, clock):
+        running = asyncio.create_task(sources.run())
+        await until(lambda: critical() and points, 60)
+        running.cancel()
+        await asyncio.wait([running])
+
+    assert critical() == {("disk.full", "postgres")}
+    rates = {it.service: it.value for it in points if it.metric == "requests"}
+    assert rates["orders"] == pytest.approx(20, rel=0.01)
