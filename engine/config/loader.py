@@ -21,6 +21,7 @@ from engine.checks.synthetic.expectation import BodyExpectation
 from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.command_triggers import MAX_COMMANDS
+from engine.consensus.cluster.fleet_changes import merge_discovered_services
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import (
     Automation,
@@ -671,14 +672,19 @@ def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> Engi
     return msgspec.structs.replace(settings, resources=resources, health=health)
 
 
-def manifest_of(paths: DataPaths) -> Manifest:
+def manifest_of(paths: DataPaths, fleet: Manifest | None = None) -> Manifest:
     """Read the fleet that the settings in the data directory describe.
+
+    If the ``fleet`` that is in effect is given, the result includes its discovered workloads.
 
     Raises:
         Malformed: The settings or the manifest are missing or invalid.
     """
     inline = _parse(paths.settings)[1] if paths.settings.exists() else None
-    return inline or read_manifest(paths.manifest)
+    listed = inline or read_manifest(paths.manifest)
+    if fleet is None or not fleet.watch:
+        return listed
+    return merge_discovered_services(msgspec.structs.replace(listed, watch=fleet.watch), fleet)
 
 
 def demo_settings_file(paths: DataPaths) -> Path:

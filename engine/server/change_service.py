@@ -18,6 +18,7 @@ from engine.checks.runner import CheckScheduler
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.statistics import TrafficSummary
 from engine.config.loader import EngineSettings, manifest_of
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.kubernetes.changes.observer import kubernetes_observers
@@ -58,15 +59,19 @@ async def run_changes(
     checks: CheckScheduler | None = None,
     sender: ChangeSender | None = None,
     revision_of: Callable[[str], str] | None = None,
+    fleet: Manifest | None = None,
 ) -> AsyncGenerator[ChangeRecorder | None]:
-    """Record and publish this machine's changes while the context is open. Yield None if that is disabled."""
+    """Record and publish this machine's changes while the context is open. Yield None if that is disabled.
+
+    The changes of the discovered workloads of ``fleet`` are recorded too.
+    """
     if not records_changes(settings):
         # Copies that contain secrets must not outlive the feature.
         shutil.rmtree(paths.saved_states, ignore_errors=True)
         yield None
         return
     sender = sender or ChangeSender()
-    services = partial(service_targets, manifest_of(paths), settings, processes_of)
+    services = partial(service_targets, manifest_of(paths, fleet), settings, processes_of)
     observers = list(
         machine_observers(settings, on_this_machine(settings.resources), paths, revision_of)
     )

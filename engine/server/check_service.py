@@ -32,15 +32,17 @@ async def run_checks(
     processes_of: ProcessLookup,
     access_streams: Sequence[AccessLogStream] = (),
     evidence: EvidenceRecorder | None = None,
+    fleet: Manifest | None = None,
 ) -> AsyncGenerator[CheckScheduler | None]:
     """Run this machine's checks and publish their results while the context is open.
 
-    Meanwhile, ``evidence`` can take snapshots of this machine.
+    Meanwhile, ``evidence`` can take snapshots of this machine. The discovered workloads of ``fleet``
+    are checked too.
     """
     if not has_checks(settings, paths):
         yield None
         return
-    manifest, log_files = manifest_of(paths), dict[str, list[str]]()
+    manifest, log_files = manifest_of(paths, fleet), dict[str, list[str]]()
     for log in settings.log:
         if log.path:
             log_files.setdefault(log.service, []).append(log.path)

@@ -120,7 +120,7 @@ async def open_executor(
     if (settings := settings_of(paths, fleet) or demo_settings_of(paths)) is None:
         yield RoutingExecutor({})  # The demo shop has not started yet.
         return
-    async with _open_general(paths, settings, clock, evidence, changes) as general:
+    async with _open_general(paths, settings, clock, evidence, changes, fleet) as general:
         yield general
 
 
@@ -131,6 +131,7 @@ async def _open_general(
     clock: Clock,
     evidence: EvidenceRecorder | None,
     changes: ChangeSender | None,
+    fleet: Manifest | None,
 ) -> AsyncGenerator[RoutingExecutor]:
     executors: dict[str, ProcessExecutor] = {}
     aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
@@ -173,10 +174,12 @@ async def _open_general(
             serve_status_socket(paths.status_socket, lambda: waiting.status),
             serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
             run_checks(
-                paths, settings, clock, reader.processes_of, logs.access_streams, evidence
+                paths, settings, clock, reader.processes_of, logs.access_streams, evidence, fleet
             ) as checks,
             run_changes(
-                paths, settings, clock, reader.processes_of, checks, changes, reader.revision_of
+                *(paths, settings, clock, reader.processes_of, checks, changes),
+                reader.revision_of,
+                fleet,
             ) as states,
             asyncio.TaskGroup() as tasks,
         ):

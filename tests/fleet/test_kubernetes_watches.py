@@ -4,14 +4,18 @@ import asyncio
 import json
 import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from engine.config import workload_changes
-from engine.config.loader import EngineSettings, with_bindings
-from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.core.types import Operation, ServiceName, WorkloadsChanged
+from engine.config.loader import EngineSettings, binding_digest, prepare, with_bindings
+from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec, read_manifest
+from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_workloads
+from engine.core.clock import SystemClock
+from engine.core.paths import DataPaths
+from engine.core.types import AddedWorkload, Operation, ServiceName, WorkloadsChanged
 from engine.remediation.orchestrators.kubernetes import object_store
 from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
 from engine.remediation.orchestrators.kubernetes.watch import api, collection
@@ -23,6 +27,8 @@ from engine.remediation.orchestrators.kubernetes.watch.pod_logs import pod_log_o
 from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server import workload_discovery
+from engine.server.change_delivery import ChangeSender
+from engine.server.executors import open_executor
 from tests.fleet.executor_harness import open_harness
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.until import until
@@ -167,6 +173,42 @@ async def test_logs_use_the_shared_connection_which_rejects_secrets(
     with pytest.raises(api.ApiError, match="Forbidden"):
         await cache.api.get("/api/v1/namespaces/shop/secrets", {})
     assert not any("secrets" in it for it in cluster.asked)
+
+
+@pytest.mark.parametrize("namespace", ["proxy", "secrets"])
+async def test_a_namespace_may_be_named_like_a_rejected_path(
+    cluster: Cluster, cache: NamespaceCache, namespace: str
+) -> None:
+    with suppress(api.ApiError):  # The fake server has only one namespace.
+        await cache.api.get(f"/api/v1/namespaces/{namespace}/pods", {})
+
+    assert any(f"/namespaces/{namespace}/pods" in it for it in cluster.asked)
+
+
+async def test_the_changes_of_a_discovered_workload_are_recorded(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    cluster.deploy("coupons", "coupons:1")
+    file, paths = tmp_path / "shop.toml", DataPaths(tmp_path / "data")
+    file.write_text(
+        '[[kubernetes]]\ncontext = "test"\nnamespaces = ["shop"]\n[[service]]\nname = "orders"\n'
+        'resource = { type = "kubernetes", context = "test", namespace = "shop", deployment = "orders" }\n'
+    )
+    paths.actuator.mkdir(parents=True)
+    prepare(file, paths)
+    listed, sender = read_manifest(paths.manifest), ChangeSender()
+    bound = binding_digest(Kubernetes("test", "shop", "coupons"))
+    added = AddedWorkload(
+        ServiceName("coupons"), "shop/Deployment/coupons", bound, listed.watch[0].bound
+    )
+    fleet = with_workloads(listed, WorkloadAmendments((added,)))
+
+    async with open_executor(paths, SystemClock(), changes=sender, fleet=fleet):
+        recorder = sender.recorder
+        assert recorder is not None
+        await until(lambda: recorder.report.states, 60)
+
+        assert {it.service for it in recorder.report.states} == {"orders", "coupons"}
 
 
 async def test_a_rollout_is_reported_after_its_kind_is_installed(

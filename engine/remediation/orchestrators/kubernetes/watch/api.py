@@ -35,7 +35,11 @@ MAX_ERROR_BYTES = 4_096
 MAX_CONCURRENT_LISTS = 4
 API_LIST_TTL_S = 20.0
 """How long the list of an API group's kinds is reused. A custom kind may be installed at any time."""
-_REJECTED_PATHS = r"/secrets(/|$),/pods/[^/]+/(exec|attach|portforward),/proxy(/|$)"
+_REJECTED_PATHS = (
+    r"/api/v1/(watch/)?(namespaces/[^/]+/)?secrets(/|$),"
+    r"/api/v1/(namespaces/[^/]+/(pods|services)|nodes)/[^/]+/(exec|attach|portforward|proxy)(/|$)"
+)
+"""Whole paths, because a namespace or a pod may itself be named ``secrets`` or ``proxy``."""
 _REJECTED_METHODS = "^(POST|PUT|PATCH|DELETE)$"
 
 
