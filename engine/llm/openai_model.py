@@ -20,6 +20,8 @@ from engine.llm.openai_turns import CompletionMessage, assistant_message, comple
 
 MAX_RESPONSE_BYTES = 256 << 10
 MAX_ERROR_BYTES = 16 << 10
+MIN_ADVISED_CONTEXT = 16_384
+"""The smallest context size, in tokens, that the error for a truncated prompt recommends."""
 MAX_JSON_VALUES = 50_000
 """Maximum number of JSON values in a response. A list of 1,000 models has 10,000."""
 MAX_BYTES_PER_TOKEN = 7
@@ -353,9 +355,11 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
 
 def _incomplete_reason(finish: str, usage: TokenUsage | None, prompt: Prompt) -> str:
     if usage is not None and _is_truncated(usage, prompt):
+        # An investigation needs more than ``ask``, so a fixed size could be the one that failed.
+        context = max(MIN_ADVISED_CONTEXT, 1 << prompt.tokens.bit_length())
         return (
             f"the LLM server read only {usage.input} tokens of the prompt; increase its "
-            "context size, for Ollama: OLLAMA_CONTEXT_LENGTH=16384"
+            f"context size, for Ollama: OLLAMA_CONTEXT_LENGTH={context}"
         )
     return "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
 

@@ -533,3 +533,17 @@ async def test_messages_that_were_sent_do_not_change(site: Site) -> None:
     sent = [json.loads(body)["messages"] for _, body in site.server.requests]
     assert len(sent) == 6
     assert all(it == sent[-1][: len(it)] for it in sent)
+
+
+@only_openai
+async def test_a_truncated_conversation_advises_a_context_that_is_large_enough(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.server.models, answer = {"cheap": script("Hello.")}, site.server.answer
+    usage = {"prompt_tokens": 16_384, "completion_tokens": 2}
+    monkeypatch.setattr(site.server, "answer", lambda *it: answer(*it) | {"usage": usage})
+    turn = Turn("1", "Investigate.", (UserMessage("word " * 30_000),), (), 100)
+
+    reply = await site.client("cheap").take_turn(turn)
+
+    assert reply.incomplete_reason.endswith("OLLAMA_CONTEXT_LENGTH=65536")
