@@ -149,6 +149,15 @@ def _new_routing_flaw(
     return next(new, None)
 
 
+def blocks_requests(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a flaw, such as a wrong selector, keeps requests from the pods of ``service``."""
+    flaw = _new_routing_flaw(window, service, now_ms)
+    return (flaw is not None and not (flaw.is_guess or flaw.suffers)) or any(
+        it.kind is OrchestratorFindingKind.FINDS_NO_POD
+        for it in current_findings(window, service, now_ms)
+    )
+
+
 def reject_if_operator_needed(
     window: SlidingWindow, plan: RemediationPlan, now_ms: int
 ) -> PlanJudgement | None:

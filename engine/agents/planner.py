@@ -17,6 +17,7 @@ from engine.agents.assessment import has_valid_expiry
 from engine.agents.changes.diagnosis import (
     MAX_HOLD_MS,
     awaits_change_log,
+    is_blocked_by_change,
     suspected_change,
     with_blamed_change,
 )
@@ -300,7 +301,9 @@ class AgentPlanner:
         if any(it.certificate_fix for it in self._findings.findings_of(incident)):
             return False  # No verdict changes the fix, and the certificate may expire meanwhile.
         if (change := self._suspected_change(incident)) is not None:
-            return change.standing is Standing.SUSPECT
+            return change.standing is Standing.SUSPECT and not is_blocked_by_change(
+                incident, self._council, self._window, now.unix_ms
+            )
         return awaits_change_log(incident, self._council, self._window, now.unix_ms)
 
     # --- From a claim to a diagnosis --------------------------------------------------------------

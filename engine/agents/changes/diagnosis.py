@@ -4,10 +4,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.change_suspects import sharing_suspected_release, suspected
+from engine.agents.change_suspects import judged_release, sharing_suspected_release, suspected
 from engine.agents.changes.other_causes import KILLED, last_exit
 from engine.agents.diagnosis import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 from engine.agents.direct_causes import DirectCause, with_dependencies
+from engine.agents.orchestrator_findings import blocks_requests
 from engine.agents.scope import causes_of, initial_services, is_user_facing, suspects
 from engine.changes.verdicts.blame import Standing, Suspicion, cite_change, cited_change
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -42,6 +43,23 @@ def suspected_change(
         if it.is_requested or not is_ruled_out:
             return it
     return None
+
+
+def is_blocked_by_change(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> bool:
+    """Check whether a suspect has changed, and the orchestrator shows what now blocks its requests.
+
+    A verdict would add nothing to that finding. Releases do not count, because their verdict decides
+    on a rollback.
+    """
+    return any(
+        it is not judged_release(window, it.service) and blocks_requests(window, it.service, now_ms)
+        for it in suspected(window, _possible_causes(incident, machine))
+    )
 
 
 def awaits_change_log(

@@ -145,3 +145,27 @@ def test_a_recreated_workload_whose_new_claim_has_no_class_is_rolled_back():
 
     assert site.agreed(change).verdict is ChangeVerdict.UNHEALTHY
     assert site.proposed() == {RollBack}
+
+
+@pytest.mark.parametrize(
+    ("flaw", "serves"),
+    [(OrchestratorFindingKind.FINDS_NO_POD, False), (OrchestratorFindingKind.LEADS_ASTRAY, True)],
+)
+@pytest.mark.parametrize("kind", [ChangeKind.KUBERNETES, ChangeKind.HELM])
+def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(flaw, serves, kind):
+    site = ClusterSite()
+    site.traffic.per_s = 0  # As in a cluster, only the probe shows the failure.
+    site.change(WEB, kind, version="")
+    found = OrchestratorFinding(flaw, "Service web", site.now_ms, serves=serves)
+    site.rollout = {"complaints": (found,)}
+    site.fail_users()
+
+    site.run_until(lambda: site.incidents, 30)
+    site.run(8)
+
+    diagnosis = site.incidents[0].last_diagnosis
+    if kind is ChangeKind.HELM:
+        assert diagnosis is None
+    else:
+        assert found.in_words in {it.template for it in diagnosis.hypotheses[0].evidence}
+        assert not site.proposed()
