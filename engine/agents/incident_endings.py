@@ -3,6 +3,7 @@
 Log lines and sustained anomalies keep an incident open for up to a minute after its fault. If a
 check confirmed the cause, that check shows when the fault ended. Earlier log lines then no longer
 count, and once the services have recovered, a new failure ends the incident instead of joining it.
+Without such a check, a new failure ends the incident only if the suspected service stays healthy.
 """
 
 from collections.abc import Collection
@@ -11,8 +12,16 @@ import msgspec
 
 from engine.agents import detection
 from engine.agents.incident_findings import IncidentFindings
+from engine.agents.logged_causes import LOG_DELAY_MS
 from engine.agents.past_attempts import has_removed_cause
-from engine.agents.recovery import ALARM_PERMILLE, NO_LEFTOVERS, SETTLED_SPAN_MS, Leftovers
+from engine.agents.recovery import (
+    ALARM_PERMILLE,
+    NO_LEFTOVERS,
+    SETTLED_SPAN_MS,
+    Leftovers,
+    are_healthy,
+)
+from engine.agents.scope import causes_of, scope_of
 from engine.agents.sources import unrecovered_sources
 from engine.agents.verification import is_over
 from engine.consensus.cluster.finding_refs import finding_digest
@@ -21,8 +30,8 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.core.types import Finding, IncidentKey, SignalId
 from engine.telemetry.sliding_window import SlidingWindow
 
-LOG_DELAY_MS = 2_000
-"""Time for the last log lines about a fault to arrive after the fault has ended."""
+RELAPSE_MS = 5_000
+"""Time for a fault that is back to show in the log or status of its service, once requests fail."""
 
 
 class _ClearedCause(msgspec.Struct):
@@ -37,6 +46,16 @@ class _ClearedCause(msgspec.Struct):
     """Whether another failure has begun since the recovery."""
 
 
+class _Recovery(msgspec.Struct):
+    """What has happened since only old log lines have kept an incident without a confirmed cause open."""
+
+    at_ms: int
+    failing_ms: int = 0
+    """When the incident's services began to fail again, or 0 if they have not."""
+    is_superseded: bool = False
+    """Whether that failure has another cause."""
+
+
 class IncidentEndings:
     """Tracks, for one agent, whether each open incident has ended."""
 
@@ -48,6 +67,7 @@ class IncidentEndings:
         self._window = window
         self._findings = findings
         self._cleared: dict[IncidentKey, _ClearedCause] = {}
+        self._recoveries: dict[IncidentKey, _Recovery] = {}
 
     def has_ended(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether ``incident`` has ended, by the data after ``since_ms``. Call this at each step."""
@@ -56,7 +76,9 @@ class IncidentEndings:
             self._cleared.pop(incident.key, None)
             # What was logged before a guarded action removed the cause does not show that it is back.
             ignored = Leftovers(since_ms) if has_removed_cause(incident) else NO_LEFTOVERS
-            return self._has_recovered(incident, since_ms, now_ms, ignored)
+            return self._has_recovered(
+                incident, since_ms, now_ms, ignored
+            ) or self._has_other_fault(incident, since_ms, now_ms)
         cause = self._cleared.setdefault(incident.key, _ClearedCause(now_ms))
         since_ms = max(since_ms, cause.cleared_ms)
         if cause.recovered_ms:
@@ -76,6 +98,28 @@ class IncidentEndings:
     def keep_only(self, keys: Collection[IncidentKey]) -> None:
         """Forget all incidents except those in ``keys``."""
         self._cleared = {key: it for key, it in self._cleared.items() if key in keys}
+        self._recoveries = {key: it for key, it in self._recoveries.items() if key in keys}
+
+    def _has_other_fault(
+        self, incident: IncidentLifecycleState, since_ms: int, now_ms: int
+    ) -> bool:
+        """Check whether the services recovered, and now fail although the suspected cause is not back."""
+        causes, known = causes_of(incident), self._recoveries.pop(incident.key, None)
+        if not causes or self._findings.keeps_open(incident):
+            return False
+        if known is None or known.at_ms < since_ms:
+            if self._has_recovered(incident, since_ms, now_ms, Leftovers(now_ms - SETTLED_SPAN_MS)):
+                self._recoveries[incident.key] = _Recovery(now_ms)
+            return False
+        if not known.is_superseded:
+            if not are_healthy(self._window, causes, since_ms, now_ms, Leftovers(known.at_ms)):
+                return False
+            scope = scope_of(incident, self._council.manifest)
+            fails = any(it.service in scope.shows_at for it in self._failing(known.at_ms, now_ms))
+            known.failing_ms = (known.failing_ms or now_ms) if fails else 0
+            known.is_superseded = fails and now_ms - known.failing_ms >= RELAPSE_MS
+        self._recoveries[incident.key] = known
+        return known.is_superseded
 
     def _has_cleared(self, finding: Finding, now_ms: int) -> bool:
         """Check whether the check of ``finding`` no longer reports it, or only at a lower severity."""

@@ -7,12 +7,15 @@ internal and external dependencies, so call data decides which one is at fault. 
 configured orchestrator manages is also escalated at once.
 """
 
+from itertools import groupby
+
 from engine.agents.change_suspects import suspected_release_ms
 from engine.checks.host.disks import FULL
 from engine.core.stats.bayes import log_bayes_factor
 from engine.core.types import ServiceName
 from engine.remediation.orchestrators.discovered import kind_of
 from engine.telemetry.known_causes import CAUSES
+from engine.telemetry.series import CounterInterval
 from engine.telemetry.sliding_window import Link, LogCount, SlidingWindow
 
 NEW_LINE_MS = 180_000
@@ -23,6 +26,8 @@ RECENT_CHANGE_MS = 120_000
 """A release that the change log does not have is no longer suspected after this time."""
 FAILING_RELEASE_MS = 600_000
 """How long a release stays suspect if the orchestrator reports that no instance of it works. A leak or a failing probe takes minutes to show."""
+LOG_DELAY_MS = 2_000
+"""Time for the last log lines about a fault to arrive after the fault has ended."""
 MIN_REPEATS = 3
 RECENT_MS = 15_000
 DATABASES = ("db", "database", "sql")
@@ -66,8 +71,36 @@ def _has_space_again(window: SlidingWindow, service: ServiceName, now_ms: int) -
 def find_cause_line(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
     """Return the log line that names the cause of a service's failure, or None."""
     said = _cause_line_within(CAUSE_VALID_MS, window, service, now_ms)
+    if said is None:
+        return None
     # Prefer a recent line, because the cause in an older one may have been fixed.
-    return said and (_cause_line_within(RECENT_MS, window, service, now_ms) or said)
+    if (recent := _cause_line_within(RECENT_MS, window, service, now_ms)) is not None:
+        return recent
+    return None if _is_from_earlier_outage(said, window, service, now_ms) else said
+
+
+def _is_from_earlier_outage(
+    line: LogCount, window: SlidingWindow, service: ServiceName, now_ms: int
+) -> bool:
+    """Check whether ``line`` stopped when users were served again, before their current outage began."""
+    if window.dead_for(service, now_ms)[0]:
+        return False  # A service that is down cannot repeat the line.
+    for link, series in window.links.items():
+        if not window.is_own_page(link):
+            continue
+        steps = (it for it in series.steps(now_ms - NEW_LINE_MS, now_ms) if it.counts.requests)
+        phases = [(fails, next(run).end_ms) for fails, run in groupby(steps, _has_failed)]
+        if len(phases) < 3 or not phases[-1][0]:
+            continue
+        served_ms = phases[-2][1]
+        later = window.logs(service, served_ms + LOG_DELAY_MS, now_ms)
+        if phases[-1][1] - served_ms >= RECENT_MS and all(it.cause != line.cause for it in later):
+            return True
+    return False
+
+
+def _has_failed(probe: CounterInterval) -> bool:
+    return probe.counts.errors > 0
 
 
 def _cause_line_within(

@@ -87,13 +87,17 @@ def has_recovered(
 
 
 def are_healthy(
-    window: SlidingWindow, services: Collection[ServiceName], since_ms: int, now_ms: int
+    window: SlidingWindow,
+    services: Collection[ServiceName],
+    since_ms: int,
+    now_ms: int,
+    ignored: Leftovers = NO_LEFTOVERS,
 ) -> bool:
     """Check whether ``services`` are healthy by their status, health checks, logs and alerts.
 
     Failed or slow calls to them are not considered.
     """
-    return all(_is_healthy(window, name, since_ms, now_ms) for name in services)
+    return all(_is_healthy(window, name, since_ms, now_ms, ignored) for name in services)
 
 
 def has_worsened(

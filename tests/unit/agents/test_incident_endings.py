@@ -5,20 +5,20 @@ import pytest
 from engine.checks.datastores.redis import MEMORY
 from engine.checks.model import FindingSeverity
 from engine.consensus.state_machine.cause_status import CauseStatus
-from engine.core.types import FaultKind
+from engine.core.types import FaultKind, ServiceName
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
-from tests.unit.agents.checked_site import CHECKS, REDIS, WEB, Site
+from tests.unit.agents.checked_site import CHECKS, PROXY, REDIS, WEB, Site
 
 OOM = ("ReplyError: OOM command not allowed when used memory > <text>.", "memory-limit")
 DENIED = ("Access denied for user <text>@<text> (using password: YES)", "credential-refused")
 
 
-def log(site: Site, line: tuple[str, str], seconds: int) -> None:
-    """Let ``web`` log a line with a known cause twice in each second."""
+def log(site: Site, line: tuple[str, str], seconds: int, service: ServiceName = WEB) -> None:
+    """Let ``service`` log a line with a known cause twice in each second."""
     for _ in range(seconds):
         for window in site.windows:
-            window.add(LogObservation(site.now_ms, WEB, "error", line[0], 2, line[1]))
+            window.add(LogObservation(site.now_ms, service, "error", line[0], 2, line[1]))
         site.run(1)
 
 
@@ -63,4 +63,31 @@ def test_a_failure_after_the_recovery_is_a_new_incident(late_lines_s: int) -> No
 def test_an_incident_stays_open_if_users_still_fail_after_its_finding_clears() -> None:
     site = after_full_redis()
     fail(site, OOM, 40)
+    assert [it.status.is_closed for it in site.incidents] == [False]
+
+
+def after_logged_cause() -> Site:
+    """Return a site whose users are served again, while old log lines keep its incident open."""
+    site = Site()
+    fail(site, DENIED, 30)
+    site.heal()
+    site.run(30)
+    assert (site.cause.service, site.incidents[0].status.is_closed) == (WEB, False)
+    return site
+
+
+def test_a_fault_of_another_service_gets_its_own_incident_and_cause() -> None:
+    site = after_logged_cause()
+    site.probe_failure = status_reason(500)
+    log(site, ("No space left on device", "disk-full"), 35, PROXY)
+    assert [it.status.is_closed for it in site.incidents] == [True, False]
+    assert site.cause.service == PROXY
+
+
+@pytest.mark.parametrize("log_delay_s", [0, 5])
+def test_a_logged_cause_that_is_back_stays_in_its_incident(log_delay_s: int) -> None:
+    site = after_logged_cause()
+    site.probe_failure = status_reason(500)
+    site.run(log_delay_s)
+    fail(site, DENIED, 35)
     assert [it.status.is_closed for it in site.incidents] == [False]
