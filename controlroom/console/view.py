@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import tzinfo
+from functools import partial
 from typing import ClassVar, Generic, NamedTuple, TypeVar
 
 from textual.message import Message
@@ -170,7 +171,9 @@ class PolledQuery(Generic[Query, Answer]):
         """Send the query if it is due."""
         if self._query is not None and not self._is_waiting and now_ns >= self._due_ns:
             self._is_waiting, self._due_ns = True, now_ns + self._every_ns
-            self._view.run_worker(self._fetch(self._query), group="queries", exit_on_error=False)
+            # A coroutine would never be awaited if the view closed before the worker started.
+            fetch = partial(self._fetch, self._query)
+            self._view.run_worker(fetch, group="queries", exit_on_error=False)
 
     async def _fetch(self, query: Query) -> None:
         answer: Answer | None
