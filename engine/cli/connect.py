@@ -380,7 +380,12 @@ def add_to_settings(
     """Show newly discovered services, calls and probe, and add them to the settings if the user agrees."""
     from engine._compat.settings import read_aliased_toml
     from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
-    from engine.config.discovery.settings_text import call_text, probe_table_text, services_text
+    from engine.config.discovery.settings_text import (
+        call_text,
+        probe_table_text,
+        prometheus_table_text,
+        services_text,
+    )
     from engine.config.loader import read_settings
 
     try:
@@ -408,6 +413,9 @@ def add_to_settings(
         more |= {f"{it.caller} calls {it.callee}": call_text(it) for it in seen}
     if settings.promise is None and found.promise is not None:
         more["[probe]"] = probe_table_text(found.promise, known)
+    is_listed = any(it.url.rstrip("/") == found.metrics.url for it in settings.prometheus)
+    if getattr(args, "prometheus", None) and found.metrics.label and not is_listed:
+        more["[[prometheus]]"] = prometheus_table_text(found.metrics)
     if not more:
         _print_lines(
             *(

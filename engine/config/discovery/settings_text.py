@@ -35,6 +35,7 @@ __all__ = [
     "new_settings_text",
     "node_settings_text",
     "probe_table_text",
+    "prometheus_table_text",
     "services_text",
     "with_mode",
 ]
@@ -104,7 +105,7 @@ def new_settings_text(
     if promise is not None:
         parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
     if metrics.label:
-        parts.append(_prometheus(metrics))
+        parts.append(prometheus_table_text(metrics))
     parts += map(_kubernetes, namespaces_to_watch(services, namespaces))
     return "\n\n".join([*parts, services_text(services, calls)])
 
@@ -145,7 +146,7 @@ def node_settings_text(
     """Return a new settings file for a node that joins a swarm: its services and their monitoring."""
     parts = [f"{_NODE_HEAD}name = {toml(name)}"]
     if metrics.label:
-        parts.append(_prometheus(metrics))
+        parts.append(prometheus_table_text(metrics))
     return "\n\n".join([*parts, services_text(services, calls)])
 
 
@@ -232,7 +233,8 @@ def _names_mode(table: Row | None, mode: str) -> bool:
     )
 
 
-def _prometheus(metrics: Metrics) -> str:
+def prometheus_table_text(metrics: Metrics) -> str:
+    """Return the ``[[prometheus]]`` table for a server that was found."""
     head = "[[prometheus]]          # request metrics and exporters are found automatically"
     values = {"url": metrics.url, **msgspec.structs.asdict(metrics.access)}
     return "\n".join([head, *(f"{key} = {toml(it)}" for key, it in values.items() if it)])

@@ -1,93 +1,97 @@
-"""Tenants and passwords of a Prometheus server, in ``doctor`` and in the backtest."""
+"""The tenant and the credentials of a Prometheus server, in ``connect`` and ``doctor``."""
 
-import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
+import argparse
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-import main
-from engine.cli.doctor import format_finding
+from engine.cli import CommandError, connect
 from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import DoctorStatus
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.config.discovery import scan
+from engine.config.loader import read_settings
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from tests.unit.incidents.backtest.prometheus_double import Double, listening
 
-PASSWORD = "made-up-password"
-
-
-class Mimir(BaseHTTPRequestHandler):
-    def respond(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        has_tenant = self.headers["X-Scope-OrgID"] == "team-a"
-        self.send_response(200 if has_tenant else 401)
-        self.end_headers()
-        self.wfile.write(b'{"status": "success", "data": []}' if has_tenant else b"no org id\n")
-
-    do_GET = do_POST = respond  # noqa: N815
-
-    def log_message(self, *_):
-        pass
+LOGIN = "Basic YW5hOm9wZW4tc2VzYW1l"
+CART = '[[service]]\nname = "cart"\n'
 
 
 @pytest.fixture
-def address():
-    with HTTPServer(("127.0.0.1", 0), Mimir) as server:
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"127.0.0.1:{server.server_port}"
-        server.shutdown()
+def server() -> Iterator[Double]:
+    double = Double(("cart", "other"), {"http_requests_total": lambda *_: 5.0})
+    with listening(double):
+        yield double
 
 
-def finding(tmp_path, url, more=""):
-    file = tmp_path / "fleet.toml"
-    file.write_text(
-        f'name = "t"\n[[service]]\nname = "billing"\n[[prometheus]]\nurl = "{url}"\n{more}\n'
-        'query = [{ metric = "up", promql = "up" }]\n'
-    )
-    return next(it for it in examine_settings(file) if it.name == "Prometheus")
+@pytest.fixture
+def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the path of the settings, on a machine that has one service and a password file."""
 
+    async def services(*_: object) -> tuple[DiscoveredService, ...]:
+        return (DiscoveredService(name="cart", place="processes", resource={}),)
 
-def test_doctor_names_a_missing_tenant_and_sends_a_configured_one(tmp_path, address):
-    missing = finding(tmp_path, f"http://{address}")
-
-    assert missing.status is DoctorStatus.MISSING
-    assert "tenant" in missing.detail
-    assert finding(tmp_path, f"http://{address}", 'tenant = "team-a"').status is DoctorStatus.OK
-
-
-@pytest.mark.parametrize("more", ["", 'tenant = "team-a"', 'token_file = "token"'])
-def test_doctor_prints_no_password(tmp_path, address, more):
-    found = finding(tmp_path, f"http://reader:{PASSWORD}@{address}", more)
-
-    assert "reader:<secret>@" in format_finding(found, plain=True)
-    assert PASSWORD not in format_finding(found, plain=True)
-
-
-@pytest.mark.parametrize(
-    ("more", "said"), [((), "--tenant"), (("--tenant", "team-a"), "no samples")]
-)
-def test_the_backtest_asks_for_a_tenant_and_sends_it(
-    tmp_path, address, monkeypatch, capsys, more, said
-):
+    monkeypatch.setattr(scan, "list_services", services)
+    monkeypatch.setattr(scan, "metrics_addresses", tuple)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    (tmp_path / "password").write_text("open-sesame\n")
+    (tmp_path / "password").chmod(0o600)
+    return tmp_path / "incident-commander.toml"
 
-    assert main.main(["hindsight", "--prometheus", f"http://{address}", *more]) == 1
-    assert said in capsys.readouterr().err
+
+def run_connect(server: Double, *flags: str) -> int:
+    parser = argparse.ArgumentParser()
+    connect.add_arguments(parser)
+    always = ("--only", "prometheus", "--no-start", "--yes", "--prometheus", server.url)
+    return connect.run(parser.parse_args([*always, *flags]))
+
+
+@pytest.mark.parametrize("has_settings", [False, True])
+def test_connect_logs_in_and_saves_the_access_once_without_the_password(
+    server: Double, file: Path, capsys: pytest.CaptureFixture[str], *, has_settings: bool
+) -> None:
+    if has_settings:
+        file.write_text(CART)
+    flags = "--prometheus-tenant shop --prometheus-username ana --prometheus-token-file password"
+
+    assert [run_connect(server, *flags.split()) for _ in range(2)] == [0, 0]
+
+    (saved,) = read_settings(file)[0].prometheus
+    assert (saved.url, saved.tenant, saved.username) == (server.url, "shop", "ana")
+    assert Path(saved.token_file) == file.with_name("password")
+    assert server.shown == {LOGIN}
+    assert "open-sesame" not in file.read_text() + capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
-    ("text", "masked"),
+    ("flags", "error"),
     [
-        ("at redis://:p@ss/w0rd@cache:6379/0 now", "at redis://:<secret>@cache:6379/0 now"),
-        ("https://ana@example.org:tiger@prom/api", "https://ana@example.org:<secret>@prom/api"),
-        ("https://tiger@prom/api", "https://<secret>@prom/api"),
-        ("ana:tiger@prom:9090 is no URL", "ana:<secret>@prom:9090 is no URL"),
-        ("http://ana:123/tiger@prom:9090", "http://ana:<secret>@prom:9090"),
-        ("http://web/health?token=tiger&full=1", "http://web/health?token=<secret>&full=1"),
-        ("ssh://git@example.org:22/a.git", "ssh://git@example.org:22/a.git"),
-        ("mailto:ana@example.org", "mailto:ana@example.org"),
-        ("https://example.org:8443/@ana", "https://example.org:8443/@ana"),
-        ("http://[::1]:9090/?mail=a@b.org", "http://[::1]:9090/?mail=a@b.org"),
+        (("--prometheus-username", "ana"), "Put it in --prometheus-token-file"),
+        (("--prometheus-username", "ana:open-sesame"), "without a colon"),
+        (("--prometheus-tenant", "a b"), "not a tenant ID"),
     ],
 )
-def test_only_passwords_are_masked(text, masked):
-    assert mask_url_passwords(text) == masked
+def test_connect_rejects_invalid_access_before_it_asks_the_server(
+    server: Double, file: Path, flags: tuple[str, ...], error: str
+) -> None:
+    with pytest.raises(CommandError, match=error) as raised:
+        run_connect(server, *flags)
+
+    assert "open-sesame" not in str(raised.value)
+    assert not server.asked
+    assert not file.exists()
+
+
+def test_doctor_lists_what_is_read_and_what_is_left_out(server: Double, file: Path) -> None:
+    access = f'username = "ana"\ntoken_file = "{file.with_name("password")}"\n'
+    file.write_text(f'[[prometheus]]\nurl = "{server.url}"\n{access}{CART}')
+    answer = server.answer
+    # The fake server requires a time, which the real one does not.
+    server.answer = lambda path, given: answer(path, {"time": "0", **given})
+
+    shown = {it.detail: it.status for it in examine_settings(file) if "metrics" in it.name}
+
+    assert shown["http_requests_total"] is DoctorStatus.OK
+    assert any(it.startswith("not read. Requests of other") for it in shown)
+    assert server.shown == {LOGIN}
