@@ -51,14 +51,17 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
     """Return the manifest from the settings, plus the old manifest's workloads in watched namespaces.
 
     These keep their modes and calls. The actuator removes those that the new selectors exclude.
+    A workload without a mode of its own is kept only where new workloads follow the policy too.
+    Elsewhere it is discovered again in observe mode, so that deleting its settings ends its fixes.
     """
+    automatic = {it.namespace for it in wanted.watch if it.follows_policy}
     namespaces = {it.namespace for it in wanted.watch}
     names = {str(it.name) for it in wanted.service}
     listed = {it.workload for it in wanted.service}
     more = tuple(
         it
         for it in before.service
-        if it.workload.partition("/")[0] in namespaces
+        if it.workload.partition("/")[0] in (namespaces if it.may else automatic)
         and it.name not in names
         and it.workload not in listed
     )

@@ -29,6 +29,7 @@ from engine.consensus.cluster.watched_workloads import (
     with_workloads,
 )
 from engine.core.codec import Malformed, encode
+from engine.core.types import Policy
 from engine.remediation.orchestrators.discovery_options import KubeContext
 from engine.remediation.orchestrators.kubernetes.candidates import candidates_in
 from engine.remediation.orchestrators.kubernetes.inventory import services
@@ -151,6 +152,19 @@ def test_applying_new_selectors_keeps_the_workloads_that_still_match(tmp_path: P
 
     assert site.after(0) == {"orders", "mail", "a", "b"}
     assert site.after(REMOVE_AFTER_S) == {"orders", "mail", "a"}
+
+
+def test_a_workload_whose_table_is_deleted_is_only_observed(tmp_path: Path) -> None:
+    site = Site(tmp_path)
+    before = site.fleet
+
+    site.file.write_text(WATCH + LISTED[LISTED.rindex("[[service]]") :])
+    site.settings, manifest, _ = read_settings(site.file)
+    site.base = merge_discovered_services(with_bindings(manifest, site.settings), before)
+    site.after(0)
+
+    assert site.after(ADD_AFTER_S) == {"orders", "mail"}
+    assert site.fleet.spec("orders").may == {"*": Policy.OBSERVE}
 
 
 def test_a_discovered_service_is_not_bound_to_another_cluster(tmp_path: Path) -> None:
