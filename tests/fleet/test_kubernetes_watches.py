@@ -11,6 +11,7 @@ import pytest
 
 from engine.config import workload_changes
 from engine.config.loader import EngineSettings, binding_digest, prepare, with_bindings
+from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec, read_manifest
 from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_workloads
 from engine.core.clock import SystemClock
@@ -18,12 +19,14 @@ from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, Operation, ServiceName, WorkloadsChanged
 from engine.remediation.orchestrators.kubernetes import object_store
 from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
+from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
 from engine.remediation.orchestrators.kubernetes.watch import api, collection
 from engine.remediation.orchestrators.kubernetes.watch.namespace import (
     NamespaceCache,
     namespace_cache,
 )
 from engine.remediation.orchestrators.kubernetes.watch.pod_logs import pod_log_opener
+from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server import workload_discovery
@@ -209,6 +212,29 @@ async def test_the_changes_of_a_discovered_workload_are_recorded(
         await until(lambda: recorder.report.states, 60)
 
         assert {it.service for it in recorder.report.states} == {"orders", "coupons"}
+
+
+async def test_a_new_reader_still_knows_when_a_service_was_deleted(
+    cluster: Cluster, cache: NamespaceCache
+) -> None:
+    async def findings() -> Sequence[OrchestratorFinding]:
+        reader = WorkloadReader()
+        reader.cache = cache
+        state = (await reader.look({"orders": ORDERS}))["orders"]
+        assert isinstance(state, ObservedState)
+        return state.complaints
+
+    cluster.put("services", "orders", spec={"selector": {"app": "orders"}})
+    cluster.put("ingresses", "orders", spec={"defaultBackend": {"service": {"name": "orders"}}})
+    await until(lambda: names(cache, "services") and names(cache, "ingresses"), 60)
+    await findings()
+    deleted_ms = SystemClock().unix_ms()
+    cluster.delete("services", "orders")
+    await until(lambda: not names(cache, "services"), 60)
+
+    (finding,) = await findings()
+
+    assert finding.since_ms >= deleted_ms
 
 
 async def test_a_rollout_is_reported_after_its_kind_is_installed(

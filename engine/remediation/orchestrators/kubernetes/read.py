@@ -273,7 +273,7 @@ class WorkloadReader:
             _now_ms(),
             listed=listed,
             unheeded=unheeded,
-            history=self._history,
+            history=self._history if self.cache is None else self.cache.histories[type(self)],
         )
         why, dropped = await judged
         self._say("objects", f"{dropped} objects could not be parsed" if dropped else "")

@@ -1,12 +1,14 @@
 """A current copy of one namespace and of the cluster-wide objects, shared by all its readers."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Collection, Generator, Iterable
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.diagnose.history import FindingHistory
 from engine.remediation.orchestrators.kubernetes.kubectl_errors import explain_failure
 from engine.remediation.orchestrators.kubernetes.object_store import list_text
 from engine.remediation.orchestrators.kubernetes.resources import RESOURCES, Resource
@@ -31,6 +33,8 @@ class NamespaceCache:
         """Whether deleted workloads leave the fleet, so that a missing workload is not an error."""
         self.left_out = 0
         """The number of workloads that are not monitored because the fleet is full."""
+        self.histories = defaultdict[type, FindingHistory](FindingHistory)
+        """What each kind of reader has seen. The readers themselves end when the fleet changes."""
         self._namespace = binding.namespace
         self._kubectl = binding.kubectl
         self._cluster = binding.anywhere
