@@ -55,7 +55,7 @@ def expand_epoch(stored: StoredEpoch, previous: Genesis | None) -> EpochConfig:
     if isinstance(stored, EpochConfig):
         return stored
     if not isinstance(previous, EpochConfig):
-        raise Malformed("the configuration of epoch 1 is incomplete")
+        raise Malformed("the first epoch's configuration is incomplete")
     old = previous.amendments
     amendments = replace(
         old,

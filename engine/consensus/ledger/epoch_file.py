@@ -4,6 +4,7 @@ A process that follows the log writes it. Other readers verify it from the genes
 commands, the verifier of a single certificate, and a restarting actuator.
 """
 
+import math
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -33,18 +34,52 @@ class _StoredProof(
     proof: tuple[bytes, ...]
 
 
+_INVALID = (OSError, Malformed, msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 _json = msgspec.json.Decoder(tuple[_StoredProof, ...])
 
 
 def write_epoch_proofs(path: Path, beginnings: Sequence[EpochStartProof]) -> None:
     """Atomically write the epoch configurations with their proofs."""
-    previous = (None, *(it.charter for it in beginnings))
-    lines = (
-        msgspec.json.encode(_StoredProof(shorten_epoch(it.charter, before), it.proof))
-        for it, before in zip(beginnings, previous, strict=False)
-    )
-    text = b",\n".join(msgspec.json.format(it, indent=0) for it in lines)
-    replace_file(path, b"[\n" + text + b"\n]\n")
+    replace_file(path, encode_epoch_proofs(beginnings))
+
+
+def encode_epoch_proofs(proofs: Sequence[EpochStartProof], max_bytes: float = math.inf) -> bytes:
+    """Encode successive epochs with their proofs, and stop once the result exceeds ``max_bytes``."""
+    lines, size, previous = list[bytes](), 0, None
+    for it in proofs:
+        stored = _StoredProof(shorten_epoch(it.charter, previous), it.proof)
+        lines.append(msgspec.json.format(msgspec.json.encode(stored), indent=0))
+        size, previous = size + len(lines[-1]), it.charter
+        if size > max_bytes:
+            break
+    return b"[\n" + b",\n".join(lines) + b"\n]\n"
+
+
+def append_epoch_proofs(path: Path, data: bytes) -> None:
+    """Add encoded epochs to the file, in place of any that it has from the first of them on.
+
+    Raises:
+        Malformed: The file or ``data`` is invalid, or epochs are missing between the two.
+    """
+    try:
+        new = _decode(data)
+    except _INVALID as error:
+        raise Malformed(f"invalid epoch configurations: {error}") from None
+    if not new:
+        return
+    count = new[0].charter.epoch - 1
+    known = read_unverified_epoch_proofs(path)[:count] if count else ()
+    if len(known) != count:
+        raise Malformed(f"{path}: the epochs before epoch {count + 1} are missing")
+    write_epoch_proofs(path, (*known, *new))
+
+
+def _decode(data: bytes) -> tuple[EpochStartProof, ...]:
+    found: list[EpochStartProof] = []
+    for it in _json.decode(data):
+        charter = expand_epoch(it.charter, found[-1].charter if found else None)
+        found.append(EpochStartProof(charter, it.proof))
+    return tuple(found)
 
 
 def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
@@ -56,14 +91,10 @@ def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
         Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
-        found: list[EpochStartProof] = []
-        for it in _json.decode(path.read_bytes()):
-            charter = expand_epoch(it.charter, found[-1].charter if found else None)
-            found.append(EpochStartProof(charter, it.proof))
-        return tuple(found)
+        return _decode(path.read_bytes())
     except FileNotFoundError:
         return ()
-    except (OSError, Malformed, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except _INVALID as error:
         raise Malformed(
             f"{path}: invalid epoch configurations: {error}. Remove the file, and the "
             "engine will write it again."

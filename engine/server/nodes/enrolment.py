@@ -19,6 +19,7 @@ from engine.consensus.clients import submission_in
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
+from engine.consensus.ledger.epoch_file import encode_epoch_proofs, read_unverified_epoch_proofs
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
@@ -69,6 +70,8 @@ __all__ = [
     "store_freeze_command",
 ]
 
+MAX_EPOCHS_BYTES = 2 << 20
+"""A larger file of epochs is sent to a node in parts, so that each fits in a message of 4 MiB."""
 MAX_CONFIG_FILE_BYTES = 16 << 20
 """Maximum size of a configuration file sent to a node. The epoch configurations grow with each change."""
 _FREEZE_FILE = "freeze"
@@ -130,13 +133,17 @@ class Enrolment:
         if request.known >= genesis.epoch:
             return welcome
         paths = self._paths
-        return msgspec.structs.replace(
+        welcome = msgspec.structs.replace(
             welcome,
             genesis=_read_config_file(paths.genesis),
             policy=_read_config_file(paths.policy),
             fleet=_read_config_file(paths.manifest),
-            charters=_read_config_file(paths.charters),
         )
+        if not paths.charters.exists() or paths.charters.stat().st_size <= MAX_EPOCHS_BYTES:
+            return msgspec.structs.replace(welcome, charters=_read_config_file(paths.charters))
+        missing = read_unverified_epoch_proofs(paths.charters)[max(0, request.known) :]
+        part = encode_epoch_proofs(missing, MAX_EPOCHS_BYTES)
+        return msgspec.structs.replace(welcome, next_charters=part.decode())
 
     def _welcome_invited(self, raw: bytes, request: NodeRequest) -> NodeResponse:
         """Answer a node that has a one-time invitation, and store its request for the ``node add`` command."""

@@ -166,6 +166,8 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the node's own key was removed. A removed key cannot be reused, so the node needs a new one."""
     bus_denied: bool = False
     """Whether the node has asked to run a bus server and no operator has allowed it."""
+    next_charters: str = ""
+    """The proofs of the next epochs that the node lacks. They replace ``charters`` if that is too large."""
 
 
 def signed_request(request: NodeRequest | AgentProgress, signer: Signer) -> bytes:

@@ -11,6 +11,7 @@ from engine.consensus.bus.nkey import BusKey
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.ledger.epoch_file import append_epoch_proofs
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes
@@ -220,6 +221,8 @@ class NodeCredentials:
                 scratch.unlink(missing_ok=True)
         if welcome.charters:
             replace_file(paths.charters, welcome.charters)
+        elif welcome.next_charters:
+            append_epoch_proofs(paths.charters, welcome.next_charters.encode())
         self.show_way(known.person, welcome.far)
         kept = NodeResponse(
             taken=welcome.taken,

@@ -115,3 +115,10 @@ def test_a_file_that_starts_with_a_difference_is_rejected(tmp_path: Path) -> Non
 
     with pytest.raises(Malformed, match="Remove the file"):
         read_unverified_epoch_proofs(path)
+
+
+def test_an_epoch_that_is_long_over_keeps_no_cached_batches() -> None:
+    *old, previous, _ = BusyCluster().replay.epochs.committees
+
+    assert previous.digest_of.cache_info().currsize
+    assert not any(it.digest_of.cache_info().currsize for it in old)
