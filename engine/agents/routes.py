@@ -47,12 +47,14 @@ def reroute_actions(window: SlidingWindow, service: ServiceName, now_ms: int) ->
 
 
 def removable_replicas(status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
-    """Return the unresponsive replicas that may be taken out of rotation."""
-    return tuple(
-        it
-        for it in status.dials
-        if it.knob is RuntimeParameterKind.INSTANCE and it.now == "in" and it.may_be
-    )
+    """Return the unresponsive replicas that may be taken out of rotation.
+
+    There are none if a service lists several replicas and no healthy one would take the traffic.
+    """
+    replicas = [it for it in status.dials if it.knob is RuntimeParameterKind.INSTANCE]
+    serving = [it for it in replicas if it.now == "in"]
+    failing = tuple(it for it in serving if it.may_be)
+    return failing if len(replicas) == 1 or len(failing) < len(serving) else ()
 
 
 def has_retrying_caller(window: SlidingWindow, service: ServiceName) -> bool:

@@ -7,7 +7,7 @@ import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
-from engine.agents.routes import has_retrying_caller
+from engine.agents.routes import has_retrying_caller, removable_replicas
 from engine.agents.service_internals import internal_state
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
@@ -185,3 +185,18 @@ def test_a_recent_reading_of_the_current_process_shows_that_its_files_are_used_u
     window.add(StatusObservation(now_ms, FleetStatus((status,))))
 
     assert internal_state(window, CART, now_ms).is_full is expected
+
+
+@pytest.mark.parametrize(
+    ("other", "removable"),
+    [(("in", ()), 1), (("in", ("out",)), 0), (("out", ("in",)), 0), (None, 1)],
+)
+def test_the_last_serving_replica_is_not_taken_out_of_rotation(other, removable):
+    states = filter(None, (("in", ("out",)), other))
+    replicas = tuple(
+        RuntimeParameter(RuntimeParameterKind.INSTANCE, now, may_be, about=str(number))
+        for number, (now, may_be) in enumerate(states)
+    )
+    status = ServiceStatus(ServiceName("web"), True, None, dials=replicas)
+
+    assert len(removable_replicas(status)) == removable
