@@ -3,6 +3,8 @@
 import hashlib
 import os
 
+from engine.changes.read.files import FileReader
+from engine.changes.read.host.programs import program_part
 from engine.changes.store import program_copies
 from engine.changes.store.program_copies import ProgramCopies
 
@@ -47,3 +49,13 @@ def test_no_copy_is_made_of_another_version_or_on_a_nearly_full_disk(tmp_path, m
     monkeypatch.setattr(program_copies, "MIN_FREE_BYTES", 1 << 60)
     assert release(copies, program, b"1") is None
     assert kept(tmp_path) == []
+
+
+def test_a_setuid_program_is_recorded_but_not_offered_for_an_undo(tmp_path, monkeypatch):
+    monkeypatch.setattr(program_copies, "MIN_FREE_BYTES", 0)
+    copies, program = ProgramCopies(tmp_path / "copies", 1000), tmp_path / "shop"
+    program.write_bytes(b"\x7fELF\0\xff")
+    for mode, is_restorable in ((0o4755, False), (0o755, True)):
+        program.chmod(mode)
+        part = program_part("shop", str(program), FileReader(), copies)
+        assert bool(part.restore) == is_restorable

@@ -3,6 +3,7 @@
 import json
 import os
 import posixpath
+import stat
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -31,6 +32,9 @@ def program_part(service: str, path: str, reader: FileReader, copies: ProgramCop
     content = digest_text(file.data) if file.is_complete else file.data
     digest = content.split()[1].decode()
     part = replace(part, content=content, version=digest[:10])
+    # An undo never sets these bits, and without them the restored program may fail.
+    if file.mode & (stat.S_ISUID | stat.S_ISGID):
+        return part
     if copies is None or file.real_path != path or not _is_whole_release(path):
         return part
     if (copy := copies.keep(path, digest)) is None:
