@@ -64,6 +64,11 @@ _COLON_BEFORE_CAUSE = re.compile(
     r"|context (?:deadline|canceled)|unexpected EOF|i/o timeout|timed out|too many |read-only file))"
 )
 """The colon before the cause in Go and C errors: ``cannot refresh token: connection refused``."""
+_COLON_BEFORE_PORT = re.compile(
+    r"""((?:://(?:<secret>@|[^\s/:@]{0,128}:<secret>@)?|\bdial tcp |\bconnect(?:ing)? to )[\w.-]{1,253})"""
+    r""":(?=\d{1,5}(?:/[^\s@]{0,2048}+|["':,;)\x00]{0,3})(?!\S))"""
+)
+"""The colon after a host whose name resembles that of a credential: ``http://sessions:8080/``."""
 _ENCODED_QUOTE = re.compile(r"&quot;|&#34;|\\x22|\\u0022|%22")
 _PHP_CALL = re.compile(
     # PHP prints the arguments of each frame, and does not escape their quotes.
@@ -87,6 +92,11 @@ _SQL_OPERAND = re.compile(
 _RULES = tuple(
     (re.compile(pattern, re.MULTILINE), replacement)
     for pattern, replacement in (
+        # An image's id is no secret. Its short form, which Docker accepts, does not look like a key.
+        (
+            r"(?i)(@sha256:|image.{0,80}?sha256:|image(?: ?id)?\W{1,4})([0-9a-f]{12})[0-9a-f]{52}\b",
+            r"\1\2",
+        ),
         # Credentials in a URL. A password may contain "/", ":" and "@".
         (r"(://[^\s/:@]{0,128}:)(?!\d{1,5}/)\S{1,512}@", rf"\1{SECRET}@"),
         (r"(://[^\s/:@]{0,128}:)\d{1,5}/[^\s/@]{1,128}@(?=[\w.-]+:\d)", rf"\1{SECRET}@"),
@@ -191,6 +201,7 @@ def redact_example(text: str) -> str:
     text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
+    text = _COLON_BEFORE_PORT.sub("\\1\0", text)
     text = _without_sql_literals(_ASSIGNED.sub(_without_value, text))
     text = redact(text).replace("\0", ":")
     return _RANDOM.sub(_without_random, _IP.sub(_without_client, text))

@@ -11,6 +11,10 @@ from engine.telemetry.log_redaction import redact_example
 # In each line, the part that must be removed is between « and ».
 PRIVATE = r"""
 could not connect to postgres://app:«s3/cr:et@x»@db:5432/shop
+GET http://sessions:8080/reset/token=«abcdef» failed
+GET http://token:«1234/abcd»@example/ failed
+connecting to session:«123456789» failed
+unknown user hash sha256:«0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef»
 Error connecting to redis://:«hunter2»@cache:6379/0
 fatal: unable to access 'https://«deploytok»@git.example.com/a.git'
 dial failed for app:«hunter2»@tcp(db:3306)/shop
@@ -121,6 +125,9 @@ cannot open /etc/passwd: Permission denied
 #3 /var/www/index.php(17): require('/var/www/wp-blo...')
 #4 /var/www/app.php(9): App->run(Object(Request), Array, 3)
 pull failed for shop:1.2@sha256:abc
+upstream http://sessions:8080/: 502 Bad Gateway
+Get "http://auth:8080/health": EOF
+dial tcp token:443: i/o timeout
 """.strip().splitlines()
 
 
@@ -135,6 +142,11 @@ def test_a_secret_or_personal_value_is_removed(marked: str) -> None:
 @pytest.mark.parametrize("line", NEEDED)
 def test_what_a_responder_needs_stays(line: str) -> None:
     assert redact_example(line) == line
+
+
+@pytest.mark.parametrize("start", ["No such image: sha256:", "pull shop@sha256:", "image ID "])
+def test_an_image_id_is_shortened_and_not_masked(start: str) -> None:
+    assert redact_example(start + "0123456789abcdef" * 4) == f"{start}0123456789ab"
 
 
 def test_a_statement_keeps_its_shape() -> None:
