@@ -300,7 +300,9 @@ def kind_of(program: str) -> tuple[str, bool]:
 def service_kind(program: str) -> str:
     """Return the ``kind`` of a service that runs ``program``, for the settings."""
     kind = kind_of(program)[0]
-    is_other_store = not _STORES_WITHOUT_HTTP.isdisjoint(re.split(r"[^a-z]+", program.lower()))
+    words = re.split(r"[^a-z]+", program.lower())
+    # An exporter is named after its store, but serves HTTP.
+    is_other_store = not _STORES_WITHOUT_HTTP.isdisjoint(words) and "exporter" not in words
     return "datastore" if kind == "http" and is_other_store else kind
 
 
