@@ -18,7 +18,7 @@ from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from controlroom.console.views.incident import IncidentView
 from controlroom.console.views.registry import VIEWS
-from controlroom.shared.incidents import IncidentSelection, brief_of, name_of
+from controlroom.shared.incidents import IncidentSelection, brief_of, incidents_of, name_of
 from controlroom.shared.store import LinkStatus, ScreenStore
 from engine.stream.state import IncidentRow, ScreenState
 
@@ -123,12 +123,12 @@ class MainScreen(Screen[None]):
             self._follow(store, now_ns)
         if not self.is_current:
             return
+        if self.is_active and (self.focused is None or not self.focused.display):
+            self._focus_view()
+        self.view.frame(now_ns)  # First, because the view may select another incident.
         is_past = isinstance(self.view, IncidentView) and bool(self.view.past)
         self.incident = None if is_past else self.context.selection.row(store.shown)
         self._paint_status(store, now_ns)
-        if self.is_active and (self.focused is None or not self.focused.display):
-            self._focus_view()
-        self.view.frame(now_ns)
         self._paint_bars()
 
     def _follow(self, store: ScreenStore, now_ns: int) -> None:
@@ -156,6 +156,15 @@ class MainScreen(Screen[None]):
                 key = self.context.keys["next-incident" if is_visible else "view.incident"]
                 text = f"{brief_of(row).headline}\nPress {key} to see it."
                 self.notify(f"New incident {name_of(row)}: {text}", severity="error", timeout=15)
+
+    def marked_incident(self) -> IncidentRow | None:
+        """Return the incident to which a command applies.
+
+        A list's mark moves at once, but ``incident`` follows only with the next frame.
+        """
+        marked = self.view.moved_to_incident()
+        rows = incidents_of(self._followed) if self._followed is not None else {}
+        return rows.get(marked, self.incident)
 
     def was_just_replaced(self, now_ns: int) -> bool:
         """Check whether the selected incident changed too recently for the user to have noticed."""

@@ -99,6 +99,10 @@ class View(Widget):
     def tick(self, now_ns: int) -> None:
         """Do periodic work. This is called on every frame while the view is visible."""
 
+    def moved_to_incident(self) -> str:
+        """Return the key of the incident that the user has marked since the last paint, or ""."""
+        return ""
+
     def chosen_text(self) -> str:
         """Return the text for the clipboard and for the details dialog."""
         panel = self.screen.focused

@@ -69,8 +69,12 @@ class IncidentView(View):
 
     def tick(self, now_ns: int) -> None:
         """Select the incident to which the user has moved in the list."""
-        if self._list.chosen != self._listed:
-            self.enter(self._list.chosen)
+        if key := self.moved_to_incident():
+            self.enter(key)
+
+    def moved_to_incident(self) -> str:
+        """Return the key of the incident that the user has marked since the last paint, or ""."""
+        return self._list.chosen if self._list.chosen != self._listed else ""
 
     def _incident(self, state: ScreenState) -> DisplayedIncident | None:
         if self.past:

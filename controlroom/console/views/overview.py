@@ -38,6 +38,8 @@ class OverviewView(View):
     def __init__(self, context: ViewContext) -> None:
         super().__init__(context)
         self._incidents = Panel(id="open-incidents", title="open incidents")
+        self._marked = ""
+        """The marked incident at the last paint. It differs after the user has moved in the list."""
         self._services = Panel(id="services", select_first=True, filterable=True)
         self._below = {name: Panel(id=name, title=title) for name, title in _TITLES.items()}
         self._columns = (
@@ -56,6 +58,15 @@ class OverviewView(View):
         """The selected service."""
         return self._services.chosen
 
+    def tick(self, now_ns: int) -> None:
+        """Select the incident to which the user has moved, so that commands apply to it."""
+        if key := self.moved_to_incident():
+            self.context.selection.key = self._marked = key
+
+    def moved_to_incident(self) -> str:
+        """Return the key of the incident that the user has marked since the last paint, or ""."""
+        return self._incidents.chosen if self._incidents.chosen != self._marked else ""
+
     def paint(self, state: ScreenState) -> None:
         """Fill all panels, and hide those that are empty or do not fit."""
         width, height = self.size
@@ -63,6 +74,9 @@ class OverviewView(View):
         top = min(len(incidents), MAX_INCIDENT_LINES) + bool(incidents)
         self._incidents.set_height(top)
         self._incidents.show(incidents)
+        if (key := self.context.selection.key) != self._incidents.chosen:
+            self._incidents.select(key)
+        self._marked = key
         below = self._paint_below(state, height - top)
 
         services = self._services
