@@ -37,6 +37,7 @@ from controlroom.shared.incidents import open_incidents
 from controlroom.shared.recording_player import RecordingSource, StreamSource
 from controlroom.shared.store import ScreenStore
 from engine.core.types import ManualResolution
+from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED
 from engine.stream.state import IncidentRow, ScreenState
 
 FRAME_S = 0.1
@@ -233,7 +234,7 @@ class ConsoleApp(App[ExitChoice]):
 
     def _displayed_incident(self) -> IncidentRow | None:
         main = self.main
-        return None if main is None or isinstance(main, PastScreen) else main.incident
+        return None if main is None or isinstance(main, PastScreen) else main.marked_incident()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Return True if ``action`` is available now, None to grey out its key, or False to hide it."""
@@ -313,18 +314,29 @@ class ConsoleApp(App[ExitChoice]):
                 return
             self._show_incident(waiting.key)
         self._hand.about_plan(
-            "Approve this plan?", "approval", lambda by, shown, now: by.approve(shown, now)
+            "Approve this plan?",
+            "approval",
+            lambda by, shown, now: by.approve(shown, now),
+            IF_UNANSWERED,
         )
 
     def action_refuse(self) -> None:
         """Reject the displayed plan."""
         self._hand.about_plan(
-            "Reject this plan?", "rejection", lambda by, shown, now: by.refuse(shown, now)
+            "Reject this plan?",
+            "rejection",
+            lambda by, shown, now: by.refuse(shown, now),
+            IF_REJECTED,
         )
 
     def action_undo(self) -> None:
         """Ask the swarm to undo the displayed remediation plan."""
-        self._hand.about_plan("Undo this plan?", "undo", lambda by, shown, now: by.undo(shown, now))
+        self._hand.about_plan(
+            "Undo this action?",
+            "undo",
+            lambda by, shown, now: by.undo(shown, now),
+            "The fix above is what ran. The undo reverses it, if that is possible.",
+        )
 
     def action_take_over(self) -> None:
         """Take manual control of the incident, so that the swarm only monitors it."""
@@ -338,7 +350,7 @@ class ConsoleApp(App[ExitChoice]):
         """Stop all automation."""
         self._hand.turn(
             "Freeze all automation?",
-            "No fix will run until someone unfreezes automation. Monitoring continues.",
+            IF_FROZEN,
             "freeze",
             lambda by, now: by.freeze(now),
         )

@@ -76,7 +76,9 @@ class ConsoleCommandSender:
         self._link = link
         self._hand = OperatorCommandSigner(place, unix_ms)
 
-    def about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
+    def about_plan(
+        self, title: str, what: str, order: PlanCommandBuilder, explanation: str = ""
+    ) -> None:
         """Ask the user to confirm a command about the displayed plan, such as an approval, then send it.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
@@ -90,12 +92,14 @@ class ConsoleCommandSender:
             live = with_incident(self._store.live, row.key)
             return order(by, command_rules.at_current_version(shown, live), now_ms)
 
-        about = [_heading(row), *fix_lines(brief.fix, brief.risk, brief.warnings)]
+        # The brief of an escalated incident has no fix, but the row names the plan of its digest.
+        steps = brief.fix or ([FixStep(row.plan)] if row.plan_digest else [])
+        about = [_heading(row), *fix_lines(steps, brief.risk, brief.warnings)]
         if row.plan_digest:
             about.append(f"Digest   {row.plan_digest[:32]}")
         self.confirm(
             title,
-            about,
+            [*about, explanation] if explanation else about,
             what,
             build,
             lambda live: (

@@ -53,12 +53,6 @@ def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     return tuple(it.removesuffix(said) for it in state.notices if it.endswith(said))
 
 
-def asks_for_approval(notice: str) -> bool:
-    """Check whether one of the engine's notices asks the reader to open a console and approve."""
-    # Notices have no columns.
-    return ": approval required; " in notice
-
-
 def cause_text(row: IncidentRow) -> str:
     """Return the incident's cause with its status, such as ``confirmed: payments crashed``."""
     if row.cause_status is None:  # Older engines lack the column.

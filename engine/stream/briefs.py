@@ -10,6 +10,14 @@ from engine.stream.opinions import ModelOpinion
 
 SEVERITY_NAMES = {1: "SEV1", 2: "SEV2", 3: "SEV3", 4: "SEV4"}
 """The label of each severity. 1 is the highest, and 0 means that no severity is known."""
+IF_REJECTED = (
+    "A rejected fix does not run. The agents propose another one, or leave the incident to you."
+)
+IF_UNANSWERED = "If nobody answers in time, the fix does not run and the incident is left to you."
+IF_FROZEN = (
+    "A freeze stops new fixes for all services until somebody unfreezes. "
+    "Monitoring and notifications continue."
+)
 
 
 class FixStep(msgspec.Struct, frozen=True):

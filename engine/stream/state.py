@@ -193,6 +193,8 @@ class IncidentRow(StreamRow, frozen=True):
     """How a person undoes the blamed change. Empty while the agents work on it; null if not reported."""
     brief: IncidentBrief | None = None
     """The incident's text for the person on call. Null if not reported."""
+    approval_notice: str | None = None
+    """The entry of ``ScreenState.notices`` that asks to approve this plan. Null if there is none."""
 
 
 class LedgerRow(StreamRow, frozen=True):

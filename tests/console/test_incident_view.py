@@ -21,7 +21,7 @@ from engine.core.types import (
     PlanRequested,
     SeveritySet,
 )
-from engine.stream.briefs import FixStep, IncidentNote
+from engine.stream.briefs import IF_REJECTED, IF_UNANSWERED, FixStep, IncidentNote
 from engine.stream.hub import open_hub
 from engine.stream.queries import OfferedAction
 from engine.stream.state import Health, IncidentRow, ScreenState
@@ -210,6 +210,57 @@ async def test_an_operator_declares_rates_and_closes_an_incident(stage: Stage) -
         ManualResolution.FALSE_ALARM,
         ManualResolution.MENDED,
     )
+
+
+@pytest.mark.parametrize(("view", "panel"), [("1", "open-incidents"), ("2", "incidents")])
+async def test_a_command_applies_to_the_incident_that_is_marked_in_a_list(
+    stage: Stage, view: str, panel: str
+) -> None:
+    async with stage.both(with_incidents(other(2), other(3))) as (_, app, pilot):
+        await until(lambda: "stock2 hangs" in text_of(app, "brief"))
+        await press(pilot, view)
+        await until(lambda: "stock3 hangs" in text_of(app, panel))
+        app.screen.query_one(f"#{panel}", Panel).action_end(1)
+        app.action_acknowledge()  # No frame is drawn between the two keys.
+        await until(lambda: stage.commands)
+        await until(lambda: "✖ SEV3 #3" in text_of(app, "top"))
+
+    assert isinstance(stage.commands[0], IncidentAcknowledged)
+    assert stage.commands[0].incident == other(3).key
+
+
+async def test_an_undo_names_its_action_when_the_brief_shows_no_fix(stage: Stage) -> None:
+    row = replace(
+        other(2),
+        plan="roll stock2 back",
+        certificate="ab" * 32,
+        brief=replace(BRIEF, fix=(), risk="", warnings=()),
+    )
+    async with stage.both(with_incidents(row)) as (_, app, pilot):
+        await until(lambda: BRIEF.headline in text_of(app, "brief"))
+        await press(pilot, "u")
+
+        await until(lambda: "Undo this action?" in words(app) and row.plan in words(app))
+
+
+@pytest.mark.parametrize(("key", "text"), [("a", IF_UNANSWERED), ("r", IF_REJECTED)])
+async def test_a_question_about_a_fix_says_what_happens_without_an_approval(
+    stage: Stage, key: str, text: str
+) -> None:
+    async with stage.both(waiting()) as (_, app, pilot):
+        await until(lambda: "Press a to approve" in words(app))
+        await press(pilot, key)
+
+        await until(lambda: text in words(app))
+
+
+async def test_only_the_notice_that_the_prompt_repeats_is_hidden(stage: Stage) -> None:
+    own, quoted = "stock2 needs you", "mail: approval required; the server refused it"
+    state = with_incidents(replace(other(2), approval_notice=own))
+    async with stage.both(replace(state, notices=(own, quoted))) as (_, app, _):
+        await until(lambda: quoted in text_of(app, "banners"))
+
+        assert own not in text_of(app, "banners")
 
 
 async def test_a_requested_action_is_the_one_whose_command_was_displayed(stage: Stage) -> None:

@@ -243,7 +243,7 @@ def prompt_line(
         # "13:20 min left" would be read as a time of day.
         left = f"{left_ms // 60_000} min" if left_ms >= 120_000 else f"{max(0, left_ms) // 1_000} s"
         text = f"▲ Press {keys['approve']} to approve this fix or {keys['refuse']} to reject it"
-        return f"{text} ({left} left).", TextRole.WARN
+        return f"{text} ({left} until it expires).", TextRole.WARN
     if brief.acknowledged_by:
         text = f"Press {keys['note']} to add a note, or {keys['resolve']} when you have fixed it."
         return text, TextRole.ACCENT

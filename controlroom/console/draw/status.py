@@ -25,7 +25,6 @@ from controlroom.shared.incidents import (
     name_of,
     open_incidents,
 )
-from controlroom.shared.row_accessors import asks_for_approval
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
 from engine.stream.state import Health, IncidentRow, ScreenState
@@ -204,8 +203,8 @@ def banner_lines(
     said = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
     if state.swarm is not None and state.swarm.frozen:
         said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
-    is_prompted = any(map(awaits_approval, incidents_of(state).values()))
-    notices = [it for it in state.notices if not (is_prompted and asks_for_approval(it))]
+    prompted = {it.approval_notice for it in incidents_of(state).values() if awaits_approval(it)}
+    notices = [it for it in state.notices if it not in prompted]
     said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in notices]
     if state.drill is not None and state.drill.running:
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))

@@ -14,6 +14,7 @@ from controlroom.shared.command_signing import (
 from controlroom.window.qt.dialogs import ConfirmDialog, OverlayDialog, TextInputDialog
 from controlroom.window.session import Session
 from engine.core.types import MAX_TEXT, IncidentKey
+from engine.stream.briefs import IF_FROZEN
 from engine.stream.commands import DisplayedPlan
 from engine.stream.link import EngineUnavailable
 from engine.stream.wire import CommandReply, SignedCommand
@@ -130,9 +131,7 @@ class WindowCommandSender(QObject):
     def _turn(self, *, frozen: bool) -> None:
         title = "Unfreeze automation?" if frozen else "Freeze all automation?"
         about = (
-            "The agents can run fixes again, as far as the policy allows."
-            if frozen
-            else "No fix will run until someone unfreezes automation. Monitoring continues."
+            "The agents can run fixes again, as far as the policy allows." if frozen else IF_FROZEN
         )
         question = ConfirmDialog(
             self._ground,

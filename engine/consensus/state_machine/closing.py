@@ -210,11 +210,7 @@ def _manual_attempts(state: MachineState, incident: IncidentLifecycleState) -> l
 
     So does the attempt that an undo has copied from a closed incident.
     """
-    copied = [
-        it.number
-        for it in incident.attempts
-        if it.body is not None and it.body.incident != incident.key
-    ]
+    copied = [it.number for it in incident.attempts if incident.is_copied(it)]
     started = [it for it in state.handling_of(incident.key).requests if it.attempt]
     cut_short = [it.attempt - 1 for it in started if it.returns_to is IncidentStatus.ACTED]
     return [*(it.attempt for it in started), *cut_short, *copied]

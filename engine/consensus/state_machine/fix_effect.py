@@ -13,6 +13,8 @@ class FixEffect(Enum):
 
     HELPED = (True, "the agents observed a full recovery afterwards")
     UNDONE = (False, "the failure got worse, so the fix was undone")
+    UNDONE_BY_OPERATOR = (False, "an operator had the fix undone")
+    UNDO_FAILED = (False, "the fix was to be undone, but the undo failed")
     NO_RECOVERY = (False, "the service did not recover in time")
     LATE_RECOVERY = (None, "the service recovered later than expected")
     LATE_RESULT = (None, "the fix finished after its time limit")
@@ -31,8 +33,12 @@ def fix_effect(
 ) -> FixEffect:
     """Return the effect of the actions of ``attempt``. Without ``state``, two agents count as enough."""
     is_enough = _is_pair if state is None else state.says_enough
+    if any(it is not OutcomeKind.DONE for it in attempt.undo_outcomes.values()):
+        return FixEffect.UNDO_FAILED
     if attempt.undo_outcomes:
-        return FixEffect.UNDONE
+        agents = attempt.undo_orders if state is None else state.genesis.agent_keys()
+        got_worse = is_enough([it for it in attempt.undo_orders if it in agents])
+        return FixEffect.UNDONE if got_worse else FixEffect.UNDONE_BY_OPERATOR
     if attempt is not incident.attempt or is_enough(attempt.elapsed.get(IncidentStep.RECOVER, ())):
         return _effect_of_ended_attempt(incident, attempt, is_enough)
     case = state.cases.get(incident.key) if state is not None else None

@@ -191,6 +191,10 @@ class IncidentLifecycleState(msgspec.Struct):
             return self.attempt
         return next(it for it in reversed(self.attempts) if it.undo_from is not None)
 
+    def is_copied(self, attempt: Attempt) -> bool:
+        """Check whether ``attempt`` ran in an earlier incident, and this incident only undoes it."""
+        return attempt.body is not None and attempt.body.incident != self.key
+
     @property
     def last_diagnosis(self) -> IncidentDiagnosed | None:
         """The newest diagnosis of the newest attempt that has one."""

@@ -51,6 +51,7 @@ _OUTCOMES = (
     "applied, and it helped",
     "applied, but it did not help",
     "applied, made the failure worse, and was undone",
+    "applied and was undone",
 )
 """Built-in outcome texts that are safe to send to the LLM.
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import ProcessLifecycleState
@@ -18,6 +19,10 @@ REPLACE = f"{COMMAND} admin replace-agent"
 """The command that gives a Byzantine agent a new key."""
 SLOW_TO_NOTICE_MS = 60_000
 """If detection took at least this long, an action item suggests better alerting."""
+_FOLLOW_UP_BY_EFFECT = {
+    FixEffect.UNDONE: "Find out why a fix made the failure worse and had to be undone.",
+    FixEffect.UNDO_FAILED: "Find out why an undo failed, and what it has left in place.",
+}
 _FOLLOW_UP_BY_KIND = {
     FaultKind.CRASH: "Find out why {} crashed, and prevent it from happening again.",
     FaultKind.HANG: "Find out what {} was waiting for when it stopped responding.",
@@ -112,8 +117,8 @@ def derive_action_items(
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
             yield ActionItem(text=f"Find out why a fix could not be applied: {why_not}")
-        if attempt.undo_outcomes:
-            yield ActionItem(text="Find out why a fix made the failure worse and had to be undone.")
+        if text := _FOLLOW_UP_BY_EFFECT.get(fix_effect(incident, attempt, None)):
+            yield ActionItem(text=text)
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
         took = format_elapsed(notice_ms)
         yield ActionItem(text=f"Improve detection: the failure went undetected for {took}.")

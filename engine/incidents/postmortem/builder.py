@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.agents.recovery import is_external_caller
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.consensus.state_machine.fix_effect import FixEffect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
 from engine.core.types import (
     AssessmentVerdict,
@@ -461,9 +462,10 @@ def _fix_attempt(
 
 
 def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
+    deed = next((it for it in account.deeds if it.attempt == attempt.number), None)
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
-        worse = "" if account.action_result else ", made the failure worse,"
+        worse = ", made the failure worse," if deed and deed.why == FixEffect.UNDONE.reason else ""
         return f"applied{worse} and was undone" if undone else "applied; the undo failed"
     if attempt.certificate is None:
         return "rejected" if proposal.refused else "not applied"
@@ -473,7 +475,8 @@ def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState
     if outcomes != {OutcomeKind.DONE}:
         why = f": {attempt.why_not}" if attempt.why_not else ""
         return ("not applied" if OutcomeKind.UNKNOWN not in outcomes else "unknown") + why
-    deed = next(it for it in account.deeds if it.attempt == attempt.number)
+    if deed is None:
+        return "applied in an earlier incident; its undo has no result"
     if deed.helped is None:
         return f"applied; {deed.why}" if deed.why else "applied"
     return "applied, and it helped" if deed.helped else "applied, but it did not help"

@@ -41,7 +41,7 @@ from engine.notify.summary.formatting import (
 from engine.notify.summary.model import IncidentSummary, PrecedingChange
 from engine.notify.summary.phrases import UNNAMED_ALERT
 from engine.notify.summary.requested_plans import proposal_origin
-from engine.stream.briefs import IncidentBrief, IncidentNote
+from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.labels import status_label
 from engine.stream.state import TimelineEntry
 
@@ -109,6 +109,10 @@ def incident_brief(
 ) -> IncidentBrief:
     """Return what the person on call needs to know about ``incident``."""
     plan, declared = context.plan, machine.declaration_of(incident.key)
+    if plan is not None and incident.is_copied(incident.attempt):
+        # The commands, the risk and the warnings are those of the action, not of its undo.
+        steps = (FixStep(f"Undo the earlier action: {it.text}", host=it.host) for it in plan.steps)
+        plan = msgspec.structs.replace(plan, steps=tuple(steps), risk="", warnings=())
     next_step, next_command = _next_step(incident, machine, summary, context)
     changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
@@ -290,7 +294,7 @@ def _manual_step(summary: IncidentSummary, alarm: EscalationAlarm | None) -> tup
 
 def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
     proposal, agents = fix_to_show(incident, machine), machine.genesis.n
-    if proposal is None:
+    if proposal is None or incident.is_copied(incident.attempt):
         count = len(incident.witnesses)
         return f"{count} of {agents} agents detected the problem" if count else ""
     accepts = proposal.count(AssessmentVerdict.ACCEPT)

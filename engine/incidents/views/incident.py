@@ -134,6 +134,7 @@ def incident_row(
         proposal, certificate = earlier.live, earlier.certificate
     plan = proposal.plan if proposal is not None else None
     details = plan_details(plan, council, resources, window, now_ms) if plan else None
+    line = details.line if details is not None else _waiting(incident, council, window, now_ms)
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
@@ -152,7 +153,7 @@ def incident_row(
         cause=broke(best, over=account.is_over) if best is not None else "",
         finding=account.finding,
         target=plan.actions[0].service if plan is not None and plan.actions else "",
-        plan=details.line if details is not None else _waiting(incident, council, window, now_ms),
+        plan=f"undo the earlier action: {line}" if incident.is_copied(incident.attempt) else line,
         plan_digest=plan_digest(plan).hex() if plan is not None else "",
         risk=plan.risk if plan is not None else "",
         blast_radius=_blast_radius(plan) if plan is not None else (),

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckReport  # noqa: TC001
 from engine.consensus.epochs import Epochs
-from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine, StateEvent
 from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, Vitals
 from engine.incidents.views.alarms import escalation_alarms, fault_limit_alarms
 from engine.incidents.views.change_facts import with_undo_notice
@@ -28,10 +28,12 @@ from engine.incidents.views.probe_status import UserProbeTracker
 from engine.incidents.views.questions import UnknownNameQuestions
 from engine.incidents.views.swarm import AgentProcessInfo, ReceivedVitals, agent_rows, swarm_row
 from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.engine_status import EscalationAlarm
 from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import FindingsByIncident  # noqa: TC001
 from engine.stream.state import (
     Health,
+    IncidentRow,
     LinkRow,
     ScreenState,
     ServiceRow,
@@ -190,23 +192,25 @@ class Projection:
             trace_dropped=trace.dropped if trace is not None else 0,
         )
         swarm = self._damped(swarm, now_ms)
+        alarms = [
+            with_undo_notice(it, council)
+            for it in escalation_alarms(council, self._window, now_ms, self.resources)
+        ]
+        approvals = {it.incident: it.in_words for it in alarms if it.kind == "asks"}
+
+        def row_of(it: IncidentLifecycleState) -> IncidentRow:
+            row = incident_row(
+                *(it, proposal_to_show(it, council), council, story, self.resources),
+                *(self._window, now_ms, failing, self.findings.get(it.key, ())),
+            )
+            return replace(row, approval_notice=approvals.get(it.key))
+
         return ScreenState(
             at_ms=now_ms,
             swarm=swarm,
             slo=self._probe.row(),
-            incident=incident_row(
-                *(incident, proposal, council, story, self.resources),
-                *(self._window, now_ms, failing, self.findings.get(incident.key, ())),
-            )
-            if incident is not None
-            else None,
-            beside={
-                it.key: incident_row(
-                    *(it, proposal_to_show(it, council), council, story, self.resources),
-                    *(self._window, now_ms, failing, self.findings.get(it.key, ())),
-                )
-                for it in other_open_incidents(incident, council)
-            },
+            incident=row_of(incident) if incident is not None else None,
+            beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},
             # The engine probes rarely, so the agents' findings take precedence.
             services=services
             if self._window.awaits_all
@@ -215,7 +219,7 @@ class Projection:
             agents=agents,
             timeline=story.timeline(incident.key) if incident is not None else (),
             ledger=story.ledger(),
-            notices=(*notices, *self._notices(swarm, now_ms))[:MAX_NOTICES],
+            notices=(*notices, *self._notices(swarm, alarms, now_ms))[:MAX_NOTICES],
             sources=self._source_rows(now_ms),
             warnings=self.warnings,
             questions=self.questions.rows(council.manifest, now_ms),
@@ -252,7 +256,9 @@ class Projection:
             return replace(swarm, ready=True)
         return swarm
 
-    def _notices(self, swarm: SwarmRow, now_ms: int) -> tuple[str, ...]:
+    def _notices(
+        self, swarm: SwarmRow, alarms: Sequence[EscalationAlarm], now_ms: int
+    ) -> tuple[str, ...]:
         """Return the warnings to show in the UI, such as a lost quorum or silent telemetry sources.
 
         A lost quorum is not reported while the swarm is still starting.
@@ -269,10 +275,6 @@ class Projection:
             notices.append("no data from the SLO probe")
         if burning := self._probe.burning():
             notices.append(burning)
-        alarms = (
-            with_undo_notice(it, self._council)
-            for it in escalation_alarms(self._council, self._window, now_ms, self.resources)
-        )
         notices += [it.in_words for it in alarms if it.line or it.remedy]
         notices += [
             f"{alarm.why}; an operator must investigate"

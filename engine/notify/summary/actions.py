@@ -156,6 +156,9 @@ def actions_taken(
                 text = CHANGE_PHRASES[it.what].format(it.service)
                 others.append(IncidentAction(it.by, it.service, text, it.at_ms))
     for attempt in incident.attempts:
+        if incident.is_copied(attempt):
+            yield from _undo_actions(attempt)
+            continue
         helped, why = judge_attempt(incident, attempt, council)
         if (helped and (others or taken_over_by)) or why == FixEffect.OTHER_CHANGES.reason:
             helped, why = FixEffect.OTHER_CHANGES.value
@@ -178,6 +181,16 @@ def actions_taken(
                 ChangeInitiator.SWARM, action.service, text, 0, helped, why, attempt.number
             )
     yield from others
+
+
+def _undo_actions(attempt: Attempt) -> Iterator[IncidentAction]:
+    """Yield the undo of an earlier incident's actions, once the undo has a result."""
+    verb = "undid" if attempt.is_undone else "tried to undo"
+    for action in completed_actions(attempt) if attempt.undo_outcomes else ():
+        text = f"{verb} the earlier action that {describe_action(action)}"
+        yield IncidentAction(
+            ChangeInitiator.SWARM, action.service, text, 0, None, "", attempt.number
+        )
 
 
 def judge_attempt(

@@ -10,7 +10,7 @@ from engine.core.installation import COMMAND
 from engine.notify.summary.formatting import capitalize_first
 from engine.notify.web.exchange import Session
 from engine.notify.web.layout import code, incident_number, paragraph, text
-from engine.stream.briefs import FixStep
+from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
 from engine.stream.state import IncidentRow, ScreenState
 
 SHOWN_DIGEST_DIGITS = 12
@@ -38,15 +38,13 @@ def incident_controls(session: Session | None, row: IncidentRow, state: ScreenSt
     plan = {"incident": row.key, "attempt": str(row.attempt), "plan": row.plan_digest}
     number, described = escape(incident_number(row.key)), _described_plan(row)
     approve = f"<h1>Run this fix for incident #{number}?</h1>{described}"
-    reject = (
-        f"<h1>Reject this fix for incident #{number}?</h1>{described}"
-        "<p>Incident Commander will not run this fix.</p>"
-    )
+    reject = f"<h1>Reject this fix for incident #{number}?</h1>{described}{paragraph(IF_REJECTED)}"
     return (
         f'<div class="buttons">{_button("approve", "Approve fix", "primary", approve, **plan)}'
         f"{_button('reject', 'Reject', 'danger', reject, **plan)}</div>"
+        f"{paragraph(f'{IF_REJECTED} {IF_UNANSWERED}', 'hint')}"
         f'<details><summary>Acknowledge or freeze</summary><div class="buttons">{others}</div>'
-        "</details>"
+        f"{paragraph(IF_FROZEN, 'hint')}</details>"
     )
 
 
@@ -64,8 +62,8 @@ def _freeze_button(state: ScreenState) -> str:
     if state.swarm is not None and state.swarm.frozen:
         return ""
     confirmation = (
-        "<h1>Freeze all automation?</h1><p>No further fix starts for any service. Monitoring and "
-        "notifications continue.</p><p>This device cannot unfreeze. That needs "
+        f"<h1>Freeze all automation?</h1>{paragraph(IF_FROZEN)}"
+        "<p>This device cannot unfreeze. That needs "
         f"<code>{COMMAND} unfreeze</code> in a terminal.</p>"
     )
     return _button("freeze", "Freeze automation", "danger", confirmation)

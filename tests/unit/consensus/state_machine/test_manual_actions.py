@@ -1,5 +1,7 @@
 """How the incident of a manual action ends, and how the action is undone or repeated."""
 
+import pytest
+
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.genesis import ACTUATOR
@@ -18,8 +20,11 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
+from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.incident import incident_row
+from engine.incidents.views.plan_details import plan_details
 from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.summary.builder import build_summary
 from engine.notify.summary.requested_plans import manual_action_result
 from tests.cluster_harness import (
     AGENTS,
@@ -180,3 +185,43 @@ def test_a_flapping_declared_incident_stops_getting_attempts_but_escalates_each_
         assert not harness.incident.witnesses
 
     assert len(harness.incident.attempts) == MAX_DECLARED_ATTEMPTS
+
+
+def test_the_incident_of_an_undo_shows_the_undo_and_not_the_action_as_its_fix() -> None:
+    harness = after_manual_rollback()
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.key = IncidentKey("shop/payments#2")
+    incident, machine = harness.incident, harness.council
+    assert build_summary(incident, machine).deeds == ()
+    finish_undo(harness)
+
+    summary = build_summary(incident, machine)
+    context = BriefContext(plan=plan_details(roll_back(), machine, {}))
+    brief = incident_brief(incident, machine, summary, context)
+    row = incident_row(incident, incident.attempt.live, machine, IncidentTimelines(machine))
+
+    assert [it.text for it in summary.deeds] == [
+        "undid the earlier action that rolled payments back from 1.1.0 to 1.0.0"
+    ]
+    assert brief.fix[0].text.startswith("Undo the earlier action: Roll payments back")
+    assert (brief.risk, brief.votes) == ("", "")
+    assert row.plan.startswith("undo the earlier action: ")
+
+
+@pytest.mark.parametrize(
+    ("outcome", "reason"),
+    [
+        (OutcomeKind.DONE, "an operator had the fix undone"),
+        (OutcomeKind.NOT_DONE, "the fix was to be undone, but the undo failed"),
+    ],
+)
+def test_an_operators_undo_is_not_reported_as_a_failure_that_got_worse(
+    outcome: OutcomeKind, reason: str
+) -> None:
+    harness = ClusterHarness()
+    harness.run_to_acted(roll_back())
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    finish_undo(harness, outcome)
+
+    (action,) = build_summary(harness.incident, harness.council).deeds
+    assert (action.helped, action.why) == (False, reason)

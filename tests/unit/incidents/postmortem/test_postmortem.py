@@ -65,6 +65,11 @@ from tests.cluster_harness import (
     restart,
     roll_back,
 )
+from tests.unit.consensus.state_machine.test_manual_actions import (
+    after_manual_rollback,
+    finish_undo,
+    undo_of_rollback,
+)
 from tests.unit.incidents.postmortem.incident_ledgers import (
     BEGAN_MS,
     CRASH,
@@ -250,6 +255,26 @@ def undone(harness: ClusterHarness) -> None:
     harness.worsen()
     name = harness.certificate_name
     harness.say(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
+
+
+def test_an_operators_undo_is_not_taken_for_a_failure_that_got_worse(tmp_path: Path) -> None:
+    harness = ClusterHarness()
+    harness.run_to_acted(roll_back())
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    finish_undo(harness)
+
+    it = told(harness, tmp_path)
+
+    assert it.tries[0].outcome == "applied and was undone"
+    assert "worse" not in repr(it)
+
+
+def test_an_undo_that_is_still_running_has_a_postmortem(tmp_path: Path) -> None:
+    harness = after_manual_rollback()
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.key = harness.council.open_incidents[0].key
+
+    assert told(harness, tmp_path, harness.key).tries[0].outcome.startswith("applied in an earlier")
 
 
 def taken_over(harness: ClusterHarness) -> None:

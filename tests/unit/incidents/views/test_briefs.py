@@ -1,5 +1,6 @@
 """The brief of an incident that five simulated agents work on, and of a recorded one."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -19,9 +20,12 @@ from engine.incidents.views import Projection
 from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.step_commands import step_command
 from engine.incidents.views.summaries import open_incident_summary
-from engine.stream.briefs import FixStep
+from engine.notify.web.controls import incident_controls
+from engine.notify.web.exchange import Session
+from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
 from engine.stream.queries import ChangesQuery, HistoryQuery, IncidentQuery, LogQuery, QueryFailed
 from tests.cluster_harness import OPERATOR, ClusterHarness
+from tests.console.briefed_states import waiting
 from tests.unit.agents.checked_site import DB, WEB
 from tests.unit.agents.test_database_fixes import HOLDER, WAITERS, DatabaseSite
 from tests.unit.consensus.state_machine.test_plan_requests import OF_PAYMENTS, requested
@@ -56,6 +60,7 @@ def test_an_approval_shows_the_statement_host_and_risk_until_a_freeze_blocks_it(
     assert "cannot be undone" in first.brief.risk
     assert "user ben, client psql" in first.brief.warnings[0]
     assert first.brief.next_step.startswith("Approve or reject the fix.")
+    assert first.approval_notice in projection.state(site.now_ms).notices
     assert row() is first, "nothing has changed, so nothing is rebuilt"
 
     site.harness.say(OPERATOR, AutomationFrozen(site.harness.command()))
@@ -118,3 +123,12 @@ def test_the_list_marks_a_false_alarm_and_an_incident_that_only_records_an_actio
     manual = ClusterHarness(key=OF_PAYMENTS)
     manual.say(OPERATOR, requested(manual, key=""))
     assert (row(manual).is_false_alarm, row(manual).is_for_action) == (False, True)
+
+
+def test_a_phone_says_what_a_rejection_a_freeze_and_no_answer_do():
+    state = waiting()
+
+    html = incident_controls(Session(operator="ann", device="phone"), state.incident, state)
+
+    visible = re.sub(r'<div class="confirmation" hidden>.*?</div>', "", html)
+    assert all(it in visible for it in (IF_REJECTED, IF_UNANSWERED, IF_FROZEN))
