@@ -11,6 +11,7 @@ from infra.stacks.bedrock import build_bedrock
 from infra.stacks.compute import build_compute
 from infra.stacks.context import StackContext
 from infra.stacks.documents import build_documents
+from infra.stacks.harness import build_harness
 from infra.stacks.monitoring import build_monitoring
 from infra.stacks.networking import build_networking
 from infra.stacks.sample_service import build_sample_service
@@ -74,9 +75,10 @@ def build_cdk_app(
     networking = build_networking(part, security)
     monitoring = build_monitoring(part, streams)
     build_bedrock(part, security, storage)
-    compute = build_compute(
-        part, security, networking, storage.stack, streams.stack, monitoring.stack
-    )
+    used = [storage.stack, streams.stack, monitoring.stack]
+    if (harness := build_harness(part, security)) is not None:
+        used.append(harness)
+    compute = build_compute(part, security, networking, *used)
     build_tunnel(part, security, networking, compute.stack)
     if environment.emulated:
         build_sample_service(part, security, networking, streams)

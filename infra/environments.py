@@ -91,9 +91,9 @@ class AccountSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     collection, which costs $350 a month even when idle.
     """
     bedrock_agents: bool = False
-    """Accepted but ignored.
+    """Whether investigations run in a Bedrock AgentCore harness, the successor of Bedrock Agents.
 
-    AWS has closed Bedrock Agents to new customers, and nothing here calls them.
+    The setting has no effect unless the swarm's settings have ``bedrock = true`` in ``[llm]``.
     """
     github_provider: bool | None = None
     """Whether this environment creates the GitHub OIDC provider.
@@ -203,6 +203,15 @@ class Environment:
         return bool(
             self.owner.knowledge_base and scribe and scribe.bedrock and not scribe.knowledge_base
         )
+
+    @property
+    def has_harness(self) -> bool:
+        """Whether to create an AgentCore harness for investigations.
+
+        This is true if the account settings ask for one and the LLM settings do not name an existing one.
+        """
+        scribe = self.scribe
+        return bool(self.owner.bedrock_agents and scribe and scribe.bedrock and not scribe.harness)
 
     @property
     def account(self) -> str:

@@ -11,6 +11,7 @@ from engine.core.types import AgentId
 from infra.environments import Environment
 
 __all__ = [
+    "HARNESS_RESOURCE_TYPE",
     "LLM_METADATA_KEY",
     "PORT_FORWARDING_DOCUMENT",
     "RUNBOOKS_PREFIX",
@@ -23,6 +24,7 @@ RUNBOOKS_PREFIX = "runbooks/"
 """The key prefix in the archive bucket from which the knowledge base reads."""
 LLM_METADATA_KEY = "IncidentCommanderScribe"
 """The template metadata key that lists the LLM worker's models and its spending limit."""
+HARNESS_RESOURCE_TYPE = "AWS::BedrockAgentCore::Harness"
 
 PORT_FORWARDING_DOCUMENT = "AWS-StartPortForwardingSessionToRemoteHost"
 """The only Systems Manager document that UI clients may use to connect."""
@@ -118,6 +120,21 @@ class ResourceNames:
     def knowledge_base(self) -> str:
         """The SSM parameter with the ID of the knowledge base that the LLM worker searches."""
         return f"/incident-commander/{self.environment.name}/knowledge-base"
+
+    @property
+    def harness(self) -> str:
+        """The AgentCore harness for investigations. Its name may not contain a hyphen."""
+        return self.of("investigator").replace("-", "_")
+
+    @property
+    def harness_arn_pattern(self) -> str:
+        """The pattern of the harness's ARN, to which AgentCore appends a generated ID."""
+        return self.arn("bedrock-agentcore", f"harness/{self.harness}-*")
+
+    @property
+    def harness_parameter(self) -> str:
+        """The SSM parameter with the harness's ARN and its guardrail."""
+        return f"/incident-commander/{self.environment.name}/harness"
 
     # --- compute --------------------------------------------------------------------------------
 

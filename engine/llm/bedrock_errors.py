@@ -1,7 +1,12 @@
 """Translation of Amazon Bedrock errors into messages that include the fix. No I/O."""
 
+import re
+
 from engine.llm.model import LlmCallError
 
+_TOO_LONG = re.compile(
+    r"(?:input|prompt) is too long|context (?:length|window|limit)", re.IGNORECASE
+)
 _RETRYABLE_CODES = frozenset(
     {
         "ThrottlingException",
@@ -40,6 +45,14 @@ _REMEDIES_BY_MESSAGE = {
     ),
 }
 """Fixes keyed by a phrase in the AWS error message, because one error code can have many causes."""
+
+
+def context_error(message: str, tokens: int) -> LlmCallError | None:
+    """Return the exception for a conversation of ``tokens`` if ``message`` says that it is too long."""
+    if not _TOO_LONG.search(message):
+        return None
+    why = "the conversation does not fit into the model's context"
+    return LlmCallError(why, context_tokens=tokens // 2)
 
 
 def bedrock_error(

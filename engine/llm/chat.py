@@ -65,6 +65,8 @@ class Turn(msgspec.Struct, frozen=True):
     tools: tuple[ToolSpec, ...]
     max_tokens: int
     """Maximum number of tokens in the reply."""
+    fence: str = ""
+    """The word in the lines ``<word>`` and ``</word>`` that enclose untrusted text in the messages."""
 
     def as_prompt(self) -> Prompt:
         """Return a prompt of the same size, from which tokens and cost can be estimated."""

@@ -5,16 +5,17 @@ import re
 from typing import Any
 
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.llm.bedrock_errors import bedrock_error
+from engine.llm.bedrock_errors import bedrock_error, context_error
 from engine.llm.chat import NO_TOOL_SUPPORT, Turn, TurnReply
-from engine.llm.converse_turns import assistant_message, converse_fields
+from engine.llm.converse_turns import (
+    assistant_message,
+    converse_fields,
+    guardrail_config,
+    incomplete_reason,
+)
 from engine.llm.lazy_client import LazyBotoClient, MakeClient
 from engine.llm.model import LlmCallError, LlmReply, Prompt, TokenUsage
 
-_COMPLETE_STOP_REASONS = frozenset({"end_turn", "stop_sequence", "tool_use"})
-_TOO_LONG = re.compile(
-    r"(?:input|prompt) is too long|context (?:length|window|limit)", re.IGNORECASE
-)
 _NO_TOOLS = re.compile(r"(?:doesn.t|does not) support tool", re.IGNORECASE)
 
 
@@ -79,8 +80,7 @@ class ConverseModel:
     async def _converse(self, fields: dict[str, Any], tokens: int = 0) -> dict[str, Any]:
         asked = {"modelId": self._model, **fields}
         if self._guardrail:
-            id_, _, version = self._guardrail.rpartition(":")
-            asked["guardrailConfig"] = {"guardrailIdentifier": id_, "guardrailVersion": version}
+            asked["guardrailConfig"] = guardrail_config(self._guardrail)
         try:
             async with asyncio.timeout(self._within_s):
                 return await run_in_daemon_thread(self._ask, asked, tokens)
@@ -109,9 +109,8 @@ class ConverseModel:
 def _call_error(code: str, message: str, tokens: int) -> LlmCallError:
     """Return the error for a rejected request. ``tokens`` is the size of a conversation with tools."""
     if code == "ValidationException" and tokens:
-        if _TOO_LONG.search(message):
-            why = "the conversation does not fit into the model's context"
-            return LlmCallError(why, context_tokens=tokens // 2)
+        if (too_long := context_error(message, tokens)) is not None:
+            return too_long
         if _NO_TOOLS.search(message):
             return LlmCallError(NO_TOOL_SUPPORT)
     return bedrock_error(code, said=message)
@@ -139,11 +138,5 @@ def _reply(answer: dict[str, Any]) -> LlmReply:
             int(billed.get("cacheWriteInputTokens", 0)),
         )
     stop = str(answer.get("stopReason", ""))
-    why = (
-        ""
-        if stop in _COMPLETE_STOP_REASONS
-        else f"the answer was cut off ({stop or 'no reason given'})"
-    )
-    if stop == "guardrail_intervened":
-        why = "the Bedrock guardrail blocked the answer"
+    why = incomplete_reason(stop)
     return LlmReply(text, usage, is_whole=not why, why_not=why, wants_room=stop == "max_tokens")

@@ -7,6 +7,9 @@ import msgspec
 
 from engine.llm.chat import AssistantMessage, ChatMessage, ToolCall, ToolMessage, Turn, UserMessage
 
+GUARDRAIL_STOP_REASON = "guardrail_intervened"
+_COMPLETE_STOP_REASONS = frozenset({"end_turn", "stop_sequence", "tool_use"})
+
 
 def converse_fields(turn: Turn) -> dict[str, Any]:
     """Return the fields of a Converse request that hold the conversation and the tools."""
@@ -16,13 +19,29 @@ def converse_fields(turn: Turn) -> dict[str, Any]:
     ]
     return {
         "system": [{"text": turn.system}],
-        "messages": [_encode(it) for it in turn.messages],
+        "messages": [converse_message(it) for it in turn.messages],
         "inferenceConfig": {"maxTokens": turn.max_tokens},
         "toolConfig": {"tools": [{"toolSpec": it} for it in tools]},
     }
 
 
-def _encode(message: ChatMessage) -> dict[str, Any]:
+def guardrail_config(guardrail: str) -> dict[str, str]:
+    """Return the request fields that name a guardrail, which is given as ``ID:VERSION``."""
+    name, _, version = guardrail.rpartition(":")
+    return {"guardrailIdentifier": name, "guardrailVersion": version}
+
+
+def incomplete_reason(stop_reason: str) -> str:
+    """Return why a reply with this stop reason must not be used, or "" if the reply is complete."""
+    if stop_reason in _COMPLETE_STOP_REASONS:
+        return ""
+    if stop_reason == GUARDRAIL_STOP_REASON:
+        return "the Bedrock guardrail blocked the answer"
+    return f"the answer was cut off ({stop_reason or 'no reason given'})"
+
+
+def converse_message(message: ChatMessage) -> dict[str, Any]:
+    """Return one message in the format of a Converse request."""
     content: list[dict[str, Any]]
     match message:
         case UserMessage():

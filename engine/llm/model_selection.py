@@ -9,12 +9,14 @@ import aiohttp
 from engine.core.codec import Malformed
 from engine.llm.converse_model import ConverseModel
 from engine.llm.credentials import read_key
+from engine.llm.harness_model import HarnessClient, HarnessModel
 from engine.llm.model import LanguageModel, LlmCallError
 from engine.llm.openai_model import OpenAiModel
-from engine.llm.prices import FREE, GUARDRAIL, price_of
+from engine.llm.prices import FREE, GUARDRAIL, Price, price_of
 from engine.llm.router import PricedModel
 from engine.llm.routes import ModelTier
 from engine.llm.settings import LlmConfig
+from engine.llm.turn_router import ChatOffer
 
 
 def create_model_clients(
@@ -33,7 +35,7 @@ def create_model_clients(
         if models.strong and not models.bedrock:
             found[ModelTier.STRONG] = at_url(models.strong)
     if models.bedrock:
-        client = partial(_bedrock, models)
+        client = partial(_client, models, "bedrock-runtime")
 
         def on_bedrock(
             model: str, *, is_slow: bool = False, thinks: bool = False
@@ -74,9 +76,37 @@ async def priced_models(
             )
             continue
         if isinstance(model, ConverseModel) and models.guardrail:
-            price = price.beside(price_of(GUARDRAIL, models.price, is_here=False) or FREE)
+            price = price.beside(_guardrail_price(models))
         found[tier] = PricedModel(model, name, price)
     return found, why
+
+
+class HarnessRouting:
+    """Moves the investigations of the Bedrock models into the configured AgentCore harness."""
+
+    def __init__(self, config: LlmConfig) -> None:
+        self._config = config
+        self._harness = HarnessClient(config.harness, config.guardrail, partial(_client, config))
+        self._models: dict[str, HarnessModel] = {}
+        """The client of each model, which remembers the sessions between turns."""
+
+    def applied_to(self, offers: Mapping[ModelTier, ChatOffer]) -> dict[ModelTier, ChatOffer]:
+        """Return ``offers`` with each Bedrock model in the harness, or unchanged without a harness."""
+        return {tier: self._in_harness(it) for tier, it in offers.items()}
+
+    def _in_harness(self, offer: ChatOffer) -> ChatOffer:
+        config = self._config
+        if not config.harness or not isinstance(offer.model, ConverseModel):
+            return offer
+        if offer.name not in self._models:
+            self._models[offer.name] = HarnessModel(offer.name, self._harness, config.within_s)
+        # A harness always has a guardrail, whose price is already included if [llm] names one.
+        price = offer.price if config.guardrail else offer.price.beside(_guardrail_price(config))
+        return offer._replace(model=self._models[offer.name], price=price)
+
+
+def _guardrail_price(models: LlmConfig) -> Price:
+    return price_of(GUARDRAIL, models.price, is_here=False) or FREE
 
 
 def _region(models: LlmConfig) -> str:
@@ -90,8 +120,8 @@ def _region(models: LlmConfig) -> str:
     return region_of(models.profile)
 
 
-def _bedrock(models: LlmConfig) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
+def _client(models: LlmConfig, service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
     from engine.core.aws.clients import client
 
     # Every attempt may be billed, so retries are left to the router.
-    return client("bedrock-runtime", models.within_s, models.profile, attempts=1)
+    return client(service, models.within_s, models.profile, attempts=1)

@@ -10,7 +10,7 @@ from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import init_locked_process
 from engine.llm.budget import LlmCostStore, cost_store_path
-from engine.llm.model_selection import create_model_clients, priced_models
+from engine.llm.model_selection import HarnessRouting, create_model_clients, priced_models
 from engine.llm.request import LlmAnswer, LlmFailure, LlmRequest
 from engine.llm.request_socket import serve_requests
 from engine.llm.router import LlmProgressCallback, LlmRouter
@@ -31,6 +31,7 @@ async def run_llm_worker(paths: DataPaths) -> None:
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
             there = create_model_clients(models, session)
+            harness = HarnessRouting(models)
             clock = SystemClock()
             writer = LlmRouter({}, models.most, accounts, clock, random.Random())
             looker = create_semantic_searcher(models, accounts, clock, session)
@@ -49,7 +50,7 @@ async def run_llm_worker(paths: DataPaths) -> None:
 
             async def offers() -> tuple[dict[ModelTier, ChatOffer], str]:
                 why = await refresh_offers()
-                return chat_offers(models, writer.offers), why
+                return harness.applied_to(chat_offers(models, writer.offers)), why
 
             tasks.create_task(writer.compare())
             turns = TurnRouter(offers, models, accounts, clock)

@@ -35,6 +35,11 @@ Any region can use the global profile.
 """
 GUARDRAIL, KNOWLEDGE_BASE = "IC_GUARDRAIL", "IC_KNOWLEDGE_BASE"
 """Environment variables through which a deployment passes its guardrail and knowledge base to the LLM worker."""
+HARNESS = "IC_HARNESS"
+"""The environment variable through which a deployment passes its AgentCore harness to the LLM worker."""
+_HARNESS = re.compile(
+    r"arn:[\w-]+:bedrock-agentcore:[a-z0-9-]+:\d{12}:harness/[\w-]{1,60}|/[\w./-]{1,1000}"
+)
 _GUARDRAIL = re.compile(r"[\w:/.-]{1,2048}:(?:DRAFT|\d{1,8})")
 _KNOWLEDGE_BASE = re.compile(r"[0-9A-Za-z]{1,10}|/[\w./-]{1,1000}")
 _VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,99}")
@@ -105,6 +110,8 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether an investigation may send redacted log lines to a model on another machine."""
     investigation: InvestigationConfig = InvestigationConfig()
     """When a model investigates an incident, and within which limits."""
+    harness: str = ""
+    """A Bedrock AgentCore harness in which the Bedrock models investigate, given by its ARN or the path of a deployment's SSM parameter."""
 
     def __post_init__(self) -> None:
         """Reject settings that name no LLM provider, are malformed or would expose the API key."""
@@ -130,6 +137,17 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 "knowledge_base must be an id of up to ten characters or an SSM parameter "
                 "path, and needs bedrock = true"
             )
+        if self.harness:
+            self._check_harness()
+
+    def _check_harness(self) -> None:
+        if not (self.bedrock and _HARNESS.fullmatch(self.harness)):
+            raise ValueError(
+                "harness must be the ARN of an AgentCore harness or an SSM parameter path, and "
+                "needs bedrock = true"
+            )
+        if self.harness.startswith("arn:") and not self.guardrail:
+            raise ValueError('a harness that is given by its ARN needs guardrail = "ID:VERSION"')
 
     def _check_url(self) -> None:
         try:
@@ -194,13 +212,14 @@ def _profile_for_region(region: str, profile: str) -> str:
 
 
 def with_deployment_defaults(models: LlmConfig, environment: Mapping[str, str]) -> LlmConfig:
-    """Fill in the Bedrock guardrail and knowledge base from environment variables, if unset."""
+    """Fill in the Bedrock guardrail, knowledge base and harness from environment variables, if unset."""
     if not models.bedrock:
         return models
     return msgspec.structs.replace(
         models,
         guardrail=models.guardrail or environment.get(GUARDRAIL, ""),
         knowledge_base=models.knowledge_base or environment.get(KNOWLEDGE_BASE, ""),
+        harness=models.harness or environment.get(HARNESS, ""),
     )
 
 

@@ -5,7 +5,7 @@ fields. A conditional replacement is only a warning, because CloudFormation itse
 (aws-cdk issue 30546).
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from infra.deploy.cost import cost_breakdown, idle_cost_usd
@@ -20,6 +20,7 @@ from infra.deploy.plan import (
 from infra.deploy.stack_status import StackRecoveryAction, recovery_action
 from infra.deploy.usage_prices import usage_price_lines
 from infra.environments import AccountSettings
+from infra.names import HARNESS_RESOURCE_TYPE
 
 __all__ = ["cost_of", "hazards_of", "ineffective_settings"]
 
@@ -44,12 +45,20 @@ LEVEL_ORDER = {level: place for place, level in enumerate(HazardLevel)}
 Template = dict[str, Any]
 
 
-def ineffective_settings(owner: AccountSettings) -> tuple[Hazard, ...]:
-    """Return a note for each setting in ``accounts.toml`` that has no effect."""
+def ineffective_settings(
+    owner: AccountSettings, planned: Iterable[Template] = ()
+) -> tuple[Hazard, ...]:
+    """Return a note for each setting in ``accounts.toml`` that has no effect on the ``planned`` templates."""
+    kinds = {
+        it.get("Type") for template in planned for it in template.get("Resources", {}).values()
+    }
+    if not owner.bedrock_agents or HARNESS_RESOURCE_TYPE in kinds:
+        return ()
     why = (
-        "bedrock_agents has no effect and creates no Bedrock agents. Remove it from accounts.toml."
+        "bedrock_agents has no effect: an AgentCore harness is created only if [llm] in swarm.toml "
+        "has bedrock = true and names no harness."
     )
-    return (Hazard(HazardLevel.NOTE, "setting", "", "", why),) if owner.bedrock_agents else ()
+    return (Hazard(HazardLevel.NOTE, "setting", "", "", why),)
 
 
 def hazards_of(

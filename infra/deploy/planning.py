@@ -110,7 +110,7 @@ def _build_plan(
     # The emulator is free, so it gets no cost hazards.
     charged = IdleCostEstimate(0.0, 0.0, cost.budget_usd, ()) if environment.emulated else cost
     hazards = hazards_of(plans, templates, before, charged) + ineffective_settings(
-        environment.owner
+        environment.owner, (new for _, new in templates.values())
     )
     return DeployPlan(
         environment.name, describe_target(environment), digest, tuple(plans), hazards, cost

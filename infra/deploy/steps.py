@@ -269,7 +269,7 @@ class DeployStepExecutor:
             return DeployStepSucceeded()
         stacks = [*stacks_of(assembly)]
         names = [stack.name for stack in stacks]
-        for part in ("Bedrock", "Models"):
+        for part in ("Bedrock", "Harness", "Models"):
             # An optional stack may still exist without being in the assembly, and would block the
             # deletion of its dependencies.
             if (optional := ResourceNames(self._place).stack(part)) not in names:

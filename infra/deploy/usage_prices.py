@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from engine.llm.prices import GUARDRAIL, Price, price_of
-from infra.names import LLM_METADATA_KEY
+from infra.names import HARNESS_RESOURCE_TYPE, LLM_METADATA_KEY
 
 __all__ = ["usage_price_lines"]
 
@@ -19,7 +19,7 @@ _VECTOR_STORE_PRICES = {
 
 
 def usage_price_lines(templates: Iterable[dict[str, Any]]) -> tuple[str, ...]:
-    """Return a line with the price of each model, guardrail and knowledge base."""
+    """Return a line with the price of each model, guardrail, knowledge base and harness."""
     return tuple(dict.fromkeys(line for template in templates for line in _lines(template)))
 
 
@@ -38,6 +38,11 @@ def _lines(template: dict[str, Any]) -> Iterator[str]:
             price = price_of(GUARDRAIL, {}, is_here=False)
             usd = price.input / _CHARACTERS_PER_TOKEN if price is not None else 0.0
             yield f"guardrail {properties.get('Name', '')}: {usd:.2f} USD per million characters"
+        elif resource.get("Type") == HARNESS_RESOURCE_TYPE:
+            yield (
+                f"harness {properties.get('HarnessName', '')}: AgentCore Runtime bills the CPU and "
+                "memory of each session, which [llm.budget_usd] does not limit"
+            )
         elif resource.get("Type") == "AWS::Bedrock::KnowledgeBase":
             storage = (properties.get("StorageConfiguration") or {}).get("Type", "")
             yield (

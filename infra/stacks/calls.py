@@ -8,7 +8,7 @@ or an unused row.
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = ["CALLS", "INDIRECT_CALLS", "AwsCallGroup", "AwsResourceScope"]
+__all__ = ["CALLS", "HARNESS_ACTIONS", "INDIRECT_CALLS", "AwsCallGroup", "AwsResourceScope"]
 
 
 class AwsResourceScope(StrEnum):
@@ -42,6 +42,8 @@ class AwsResourceScope(StrEnum):
     BEHIND_PROFILES = "models behind profiles"
     GUARDRAILS = "guardrails"
     KNOWLEDGE = "knowledge"
+    HARNESS = "harness"
+    HARNESS_NAME = "name of the harness"
 
 
 class AwsCallGroup(NamedTuple):
@@ -62,6 +64,9 @@ MIRROR = "engine/consensus/ledger/dynamodb.py"
 PUBLISHER = "engine/consensus/ledger/event_publisher.py"
 METRICS = "engine/core/aws/metrics_publisher.py"
 KNOWLEDGE_BASE = "engine/llm/knowledge_base.py"
+HARNESS = "engine/llm/harness_model.py"
+HARNESS_ACTIONS = ("bedrock-agentcore:InvokeAgentRuntime", "bedrock-agentcore:InvokeHarness")
+"""``InvokeHarness`` needs both. Neither allows running commands in a session."""
 EXECUTOR = "engine/remediation/actuator/aws_executor.py"
 
 CALLS = (
@@ -111,6 +116,7 @@ CALLS = (
     AwsCallGroup(
         KNOWLEDGE_BASE, ("engine",), AwsResourceScope.KNOWLEDGE_NAME, ("ssm:GetParameter",)
     ),
+    AwsCallGroup(HARNESS, ("engine",), AwsResourceScope.HARNESS_NAME, ("ssm:GetParameter",)),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.ANYTHING, ("ssm:ListCommands",)),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_TASKS, ("ecs:StopTask",)),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_SERVICES, ("ecs:UpdateService",)),
@@ -140,6 +146,7 @@ INDIRECT_CALLS = (
     AwsCallGroup("", ("engine",), AwsResourceScope.BEHIND_PROFILES, ("bedrock:InvokeModel",)),
     AwsCallGroup("", ("engine",), AwsResourceScope.GUARDRAILS, ("bedrock:ApplyGuardrail",)),
     AwsCallGroup("", ("engine",), AwsResourceScope.KNOWLEDGE, ("bedrock:Retrieve",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.HARNESS, HARNESS_ACTIONS),
 )
 """Permissions that no call uses by name, or that only some environments need.
 

@@ -19,7 +19,7 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_servicediscovery as discovery
 
-from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE
+from engine.llm.settings import GUARDRAIL, HARNESS, KNOWLEDGE_BASE
 from infra.names import LLM_METADATA_KEY, STREAM_PORT
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.guardrail import build_guardrail, build_guardrail_version
@@ -276,7 +276,7 @@ def _task_environment(ground: _ComputeContext) -> Mapping[str, str]:
 
 
 def _llm_environment(ground: _ComputeContext, name: str) -> dict[str, str]:
-    """Return the environment variables that give the engine its Bedrock guardrail and knowledge base.
+    """Return the environment variables that give the engine its guardrail, knowledge base and harness.
 
     The guardrail is created in this stack, so that it is updated and rolled back together with the
     tasks that use it. The knowledge base is slow to create and long-lived, so no task waits for it.
@@ -289,6 +289,8 @@ def _llm_environment(ground: _ComputeContext, name: str) -> dict[str, str]:
         made[GUARDRAIL] = f"{guardrail.attr_guardrail_id}:{version.attr_version}"
     if name == "engine" and place.scribe_has_knowledge:
         made[KNOWLEDGE_BASE] = names.knowledge_base
+    if name == "engine" and place.has_harness:
+        made[HARNESS] = names.harness_parameter
     return made
 
 

@@ -11,7 +11,9 @@ from aws_cdk import aws_kms as kms
 
 from infra.environments import DataRemovalPolicy
 from infra.stacks.account_wide import GITHUB
+from infra.stacks.calls import HARNESS_ACTIONS, AwsResourceScope
 from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.resource_scopes import resource_scopes_for
 
 __all__ = ["build_deploy_role", "oidc_subjects"]
 
@@ -43,7 +45,9 @@ def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> No
                     *_empty_bucket_statements(part),
                 ]
             ),
-            "health": iam.PolicyDocument(statements=_health_statements(part, key)),
+            "health": iam.PolicyDocument(
+                statements=[*_health_statements(part, key), *_harness_statements(part)]
+            ),
         },
     )
     for finding, why in _suppression_reasons(part).items():
@@ -284,6 +288,19 @@ def _health_statements(part: StackContext, key: kms.IKey) -> list[iam.PolicyStat
     ]
 
 
+def _harness_statements(part: StackContext) -> list[iam.PolicyStatement]:
+    """Return the permissions for the smoke test of the AgentCore harness, if there is a harness."""
+    if not part.environment.has_harness:
+        return []
+    guardrails = resource_scopes_for(part.names, "engine")[AwsResourceScope.GUARDRAILS].resources
+    return [
+        iam.PolicyStatement(
+            actions=list(HARNESS_ACTIONS), resources=[part.names.harness_arn_pattern]
+        ),
+        iam.PolicyStatement(actions=["bedrock:ApplyGuardrail"], resources=guardrails),
+    ]
+
+
 def _runbooks_arn(part: StackContext) -> str:
     """Return the ARN pattern of the knowledge base's runbooks and their index."""
     return f"arn:aws:s3:::{part.names.archive_bucket}/runbooks*"
@@ -300,7 +317,12 @@ def _websocket_secret_arn(part: StackContext) -> str:
 def _suppression_reasons(part: StackContext) -> dict[str, str]:
     names = part.names
     toolkit = names.arn("cloudformation", "stack/CDKToolkit/*")
+    harness = {
+        f"Resource::{names.harness_arn_pattern}": "AgentCore appends a generated ID to the harness's name",
+        f"Resource::{names.arn('bedrock', 'guardrail/*')}": "Bedrock generates the IDs of guardrails",
+    }
     return {
+        **(harness if part.environment.has_harness else {}),
         "Resource::*": "Account-wide list and limit calls do not support resource-level permissions",
         f"Resource::{_own_stacks_arn(part)}": "The names of this environment's stacks start with this prefix",
         f"Resource::{toolkit}": "CloudFormation appends a generated ID to a stack's ARN",

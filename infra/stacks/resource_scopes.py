@@ -140,7 +140,7 @@ def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
             "condition allows only calls through the profile",
             {"StringLike": {"bedrock:InferenceProfileArn": list(access.profiles)}},
         )
-    if scribe.guardrail or place.owner.guardrail:
+    if scribe.guardrail or place.owner.guardrail or place.has_harness:
         found[AwsResourceScope.GUARDRAILS] = _bedrock_resource_scope(
             names,
             "guardrail",
@@ -151,6 +151,15 @@ def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
         found[AwsResourceScope.KNOWLEDGE] = _bedrock_resource_scope(
             names, "knowledge-base", scribe.knowledge_base, "the access is read-only"
         )
+    if place.has_harness:
+        found[AwsResourceScope.HARNESS] = IamResourceScope(
+            [names.harness_arn_pattern], "AgentCore appends a generated ID to the harness's name"
+        )
+        found[AwsResourceScope.HARNESS_NAME] = IamResourceScope(
+            [names.arn("ssm", f"parameter{names.harness_parameter}")]
+        )
+    elif scribe.harness.startswith("arn:"):
+        found[AwsResourceScope.HARNESS] = IamResourceScope([scribe.harness])
     return found
 
 

@@ -12,21 +12,44 @@ import msgspec
 import pytest
 from botocore.stub import Stubber
 
-from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE, LlmConfig, with_deployment_defaults
+from engine.incidents.mcp_tools.toolbox import open_toolbox
+from engine.llm.harness_turns import HarnessTarget
+from engine.llm.settings import (
+    GUARDRAIL,
+    HARNESS,
+    KNOWLEDGE_BASE,
+    LlmConfig,
+    with_deployment_defaults,
+)
 from infra.app import synthesise
 from infra.deploy.formatting import cost_lines
-from infra.deploy.hazards import cost_of
+from infra.deploy.hazards import cost_of, ineffective_settings
+from infra.deploy.health.harness import check_harness
 from infra.deploy.preflight import llm_settings_problem
 from infra.environments import AccountSettings, Environment, load_environment
 from infra.llm_access import required_model_access
 from infra.models import EMBEDDING_DIMENSIONS
+from infra.names import HARNESS_RESOURCE_TYPE, ResourceNames
 from infra.stacks.account_wide import GITHUB, account_settings_problem, singleton_problem
+from infra.stacks.calls import AwsResourceScope
 from infra.stacks.context import StackContext
 from infra.stacks.converse import build_converse
 from infra.stacks.deploy_role import oidc_subjects
+from infra.stacks.harness import build_harness
+from infra.stacks.resource_scopes import resource_scopes_for
 from infra.stacks.security import build_security
+from tests import harness_server as stand_in
 from tests.aws.conftest import BUILD, OWNERS
-from tests.aws.test_templates import one, resources, statements, template
+from tests.aws.test_templates import (
+    check_with_cfn_lint,
+    listed,
+    one,
+    resources,
+    statements,
+    template,
+)
+from tests.deploy.test_harness_check import helpful, with_harness
+from tests.tool_model_server import check_shape
 
 DEV = OWNERS["dev"]
 
@@ -76,7 +99,7 @@ def test_discontinued_and_expensive_resources_are_absent_by_default(prod_assembl
     assert not [it for it in allowed if "bedrock:" in it]
 
 
-def test_the_bedrock_agents_setting_is_accepted_and_creates_no_agent(dev_assembly: Path) -> None:
+def test_the_bedrock_agents_setting_creates_no_discontinued_agent(dev_assembly: Path) -> None:
     assert not list(resources(dev_assembly, "AWS::Bedrock::Agent"))
     assert not list(resources(dev_assembly, "AWS::OpenSearchServerless::Collection"))
 
@@ -128,6 +151,7 @@ def test_the_llm_worker_may_call_only_the_configured_models(dev_assembly: Path) 
 
     assert {name for name, _ in found} == {
         "ic-dev-engine",
+        "ic-dev-harness",
         "ic-dev-knowledge",
     }
     assert by_name["Resource"] == [
@@ -166,7 +190,10 @@ def test_the_created_resources_are_passed_to_the_llm_worker_automatically(
     reads = [
         it for name, it in statements(dev_assembly) if name == "ic-dev-engine" and "ssm" in str(it)
     ]
-    assert [it["Resource"].endswith(f":parameter{told[KNOWLEDGE_BASE]}") for it in reads] == [True]
+    assert {arn.partition(":parameter")[2] for it in reads for arn in listed(it["Resource"])} == {
+        told[KNOWLEDGE_BASE],
+        told[HARNESS],
+    }
     made = with_deployment_defaults(
         LlmConfig(bedrock=True), {GUARDRAIL: "abc123:4", KNOWLEDGE_BASE: "KB12345678"}
     )
@@ -188,6 +215,7 @@ def test_the_plan_lists_usage_based_costs(dev_assembly: Path) -> None:
     )
     assert "at most 50 USD a month" in told
     assert "guardrail ic-dev-scribe: 0.40 USD per million characters" in told
+    assert "harness ic_dev_investigator: AgentCore Runtime bills" in told
     assert "knowledge base ic-dev-knowledge: 0.06 USD per GB-month" in told
 
 
@@ -220,6 +248,154 @@ def test_a_custom_inference_profile_is_allowed_and_no_other() -> None:
 
     assert access.called == access.profiles == (arn,)
     assert access.behind == ("arn:aws:bedrock:*::foundation-model/*",)
+
+
+# --- the AgentCore harness --------------------------------------------------------------------
+
+
+def resolved(value: Any) -> Any:
+    """Return a part of the Harness template with the stand-in's values for its references."""
+    if isinstance(value, list):
+        return [resolved(it) for it in value]
+    if not isinstance(value, dict):
+        return value
+    if "Fn::Join" in value:
+        return "".join(resolved(value["Fn::Join"][1]))
+    if "Fn::GetAtt" in value:
+        return {
+            "Harness": stand_in.ARN,
+            "Guardrail": stand_in.GUARDRAIL_ARN,
+            "GuardrailVersion": "1",
+        }.get(value["Fn::GetAtt"][0], "arn:aws:iam::111122223333:role/ic-dev-harness")
+    return {name: resolved(it) for name, it in value.items()}
+
+
+def as_request(value: Any) -> Any:
+    """Return CloudFormation properties with the API's names, which start with a lowercase letter."""
+    if isinstance(value, dict):
+        return {name[0].lower() + name[1:]: as_request(it) for name, it in value.items()}
+    return [as_request(it) for it in value] if isinstance(value, list) else value
+
+
+def test_the_harness_has_only_read_only_tools_no_memory_and_limits(dev_assembly: Path) -> None:
+    harness = one(dev_assembly, HARNESS_RESOURCE_TYPE)["Properties"]
+    names = [it["Name"] for it in harness["Tools"]]
+
+    assert names == [it.name for it in open_toolbox(Path(), log_lines=False).specs()]
+    assert {"overview", "runbooks"} <= set(names)
+    assert not {"propose_action", "shell"} & set(names)
+    assert {it["Type"] for it in harness["Tools"]} == {"inline_function"}
+    assert harness["AllowedTools"] == [f"@{it}" for it in names]
+    assert harness["Memory"] == {"Disabled": {}}
+    limits = [harness[it] for it in ("MaxIterations", "MaxTokens", "TimeoutSeconds")]
+    assert limits == [2, 4_000, 120]
+
+
+def test_the_harness_in_the_template_is_valid_and_passes_the_smoke_test(dev_assembly: Path) -> None:
+    check_with_cfn_lint([dev_assembly / "Ic-dev-Harness.template.json"])
+    request = as_request(resolved(one(dev_assembly, HARNESS_RESOURCE_TYPE)["Properties"]))
+    del request["tags"]  # The API has a map where CloudFormation has a list.
+    create = stand_in.operation("bedrock-agentcore-control", "CreateHarness")
+    check_shape(request, create.input_shape, "request")
+    made = template(dev_assembly, "Harness")["Outputs"]
+    outputs = {name: resolved(it["Value"]) for name, it in made.items()}
+
+    with stand_in.harness_server() as server:
+        server.defaults, server.models[outputs["HarnessModel"]] = request, helpful
+        assert "blocked a denied prompt" in check_harness(with_harness(outputs))
+
+
+def test_the_llm_worker_can_read_the_parameter_that_names_the_harness(dev_assembly: Path) -> None:
+    parameter = one(dev_assembly, "AWS::SSM::Parameter", Name=stand_in.PARAMETER)
+
+    target = msgspec.json.decode(resolved(parameter["Properties"]["Value"]), type=HarnessTarget)
+
+    assert target == HarnessTarget(stand_in.ARN, stand_in.GUARDRAIL)
+
+
+def test_the_harness_may_call_only_the_configured_models_with_its_guardrail(
+    dev_assembly: Path,
+) -> None:
+    may = [resolved(it) for name, it in statements(dev_assembly) if name == "ic-dev-harness"]
+    calls = [it for it in may if "bedrock:InvokeModel" in it["Action"]]
+    engine = [it for name, it in statements(dev_assembly) if name == "ic-dev-engine"]
+
+    assert {action for it in may for action in listed(it["Action"])} == {
+        *("bedrock:InvokeModel", "bedrock:InvokeModelWithResponseStream", "bedrock:ApplyGuardrail"),
+        *("kms:Decrypt", "ecr-public:GetAuthorizationToken", "sts:GetServiceBearerToken"),
+    }
+    assert [it["Action"] for it in may if it["Resource"] == "*"] == [
+        ["ecr-public:GetAuthorizationToken", "sts:GetServiceBearerToken"]
+    ]
+    assert [it["Resource"] for it in calls] == [
+        it["Resource"] for it in engine if it["Action"] == "bedrock:InvokeModel"
+    ]
+    for call in calls:
+        guardrails = call["Condition"]["ArnLike"]["bedrock:GuardrailIdentifier"]
+        assert guardrails == [stand_in.GUARDRAIL_ARN, f"{stand_in.GUARDRAIL_ARN}:*"]
+
+
+def test_only_the_engine_and_the_deploy_role_may_invoke_the_harness(dev_assembly: Path) -> None:
+    found = {name: it for name, it in statements(dev_assembly) if "agentcore:" in str(it["Action"])}
+    guarding = {name for name, it in statements(dev_assembly) if "ApplyGuardrail" in str(it)}
+
+    assert set(found) == {"ic-dev-engine", "ic-dev-deploy"} == guarding - {"ic-dev-harness"}
+    for statement in found.values():
+        assert statement["Action"] == [
+            "bedrock-agentcore:InvokeAgentRuntime",
+            "bedrock-agentcore:InvokeHarness",
+        ]
+        assert statement["Resource"] == stand_in.ARN.replace("0123456789", "*")
+
+
+def test_the_emulated_environment_has_no_harness(local_assembly: Path) -> None:
+    texts = [it.read_text().lower() for it in local_assembly.glob("*.template.json")]
+
+    assert texts
+    assert not [it for it in texts if "harness" in it or "agentcore" in it]
+
+
+@pytest.mark.parametrize(
+    ("llm", "has_harness"),
+    [
+        (LlmConfig(bedrock=True), True),
+        (None, False),
+        (LlmConfig(url="http://127.0.0.1:1/v1"), False),
+        (LlmConfig(bedrock=True, harness=stand_in.ARN, guardrail="own:1"), False),
+    ],
+)
+def test_the_bedrock_agents_setting_is_accepted_with_any_llm_settings(
+    llm: LlmConfig | None, has_harness: bool
+) -> None:
+    place = replace(with_owner(load_environment("dev", OWNERS), bedrock_agents=True), scribe=llm)
+    scopes = resource_scopes_for(ResourceNames(place), "engine")
+
+    assert llm_settings_problem(place, llm) == ""
+    assert place.has_harness == has_harness
+    needs_access = bool(llm and llm.bedrock)
+    assert (AwsResourceScope.HARNESS in scopes) == needs_access
+    assert (AwsResourceScope.GUARDRAILS in scopes) == needs_access
+
+
+def test_the_plan_has_no_note_if_the_setting_creates_a_harness(dev_assembly: Path) -> None:
+    owner = AccountSettings(bedrock_agents=True)
+
+    assert not ineffective_settings(owner, [template(dev_assembly, "Harness")])
+
+
+def test_the_harness_uses_the_guardrail_that_the_llm_settings_name(tmp_path: Path) -> None:
+    place = with_owner(load_environment("dev", OWNERS), bedrock_agents=True)
+    place = replace(place, scribe=LlmConfig(bedrock=True, guardrail="abc123:1"))
+    app = cdk.App(outdir=str(tmp_path))
+    part = StackContext(app, place, BUILD, tmp_path, tmp_path)
+    build_harness(part, build_security(part))
+
+    assembly = Path(app.synth().directory)
+
+    outputs = template(assembly, "Harness")["Outputs"]
+    assert outputs["HarnessGuardrail"]["Value"] == stand_in.GUARDRAIL
+    assert "HarnessDeniedPrompt" not in outputs
+    assert not list(resources(assembly, "AWS::Bedrock::Guardrail"))
 
 
 # --- account-wide resources -----------------------------------------------------------------------

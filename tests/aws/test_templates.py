@@ -582,17 +582,22 @@ def test_only_a_rehearsal_is_deployed_to_be_unhealthy(
 
 
 def test_cfn_lint_reports_nothing(prod_assembly: Path) -> None:
+    check_with_cfn_lint(sorted(prod_assembly.glob("*.template.json")))
+
+
+def check_with_cfn_lint(templates: list[Path]) -> None:
+    """Fail if cfn-lint reports anything in the templates of one assembly."""
     repository = Path(__file__).resolve().parents[2]
     linted = subprocess.run(
         [
             str(Path(sys.executable).with_name("cfn-lint")),
             *("--config-file", str(repository / "infra" / "cfnlint.yaml")),
             *("--regions", "us-west-2", "--"),
-            *map(str, sorted(prod_assembly.glob("*.template.json"))),
+            *map(str, templates),
         ],
         capture_output=True,
         text=True,
-        cwd=prod_assembly,
+        cwd=templates[0].parent,
         check=False,
     )
 

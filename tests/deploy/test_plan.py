@@ -364,7 +364,7 @@ def test_a_plan_is_printed_with_its_hazards_and_digest() -> None:
     assert deploy_plan_digest(a_plan()) in text
 
 
-def test_the_plan_notes_that_the_bedrock_agents_setting_has_no_effect() -> None:
+def test_the_plan_notes_if_the_bedrock_agents_setting_creates_no_harness() -> None:
     plan = DeployPlan(
         "dev", "", "", (), ineffective_settings(AccountSettings(bedrock_agents=True)), FREE
     )

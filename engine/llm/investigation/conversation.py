@@ -46,6 +46,7 @@ class Conversation:
     ) -> None:
         """Prepare the conversation. ``results`` has the earlier results of ``toolbox``, and grows."""
         record, fence = progress.record, secrets.token_hex(6)
+        self._fence = fence
         self._model = model
         self._name = short_name(model.name)
         self._gateway = gateway
@@ -137,7 +138,8 @@ class Conversation:
 
     def _turn(self, tools: Sequence[ToolSpec]) -> Turn:
         messages = self._transcript.messages()
-        return Turn(self._id, self._system, messages, (*tools, REPORT_TOOL), MAX_REPLY_TOKENS)
+        offered = (*tools, REPORT_TOOL)
+        return Turn(self._id, self._system, messages, offered, MAX_REPLY_TOKENS, self._fence)
 
     async def _take_turn(
         self, tools: Sequence[ToolSpec]

@@ -1,4 +1,4 @@
-"""Smoke test of the agents: their ECS tasks are running and the engine sends heartbeats."""
+"""Smoke test of the agents: their ECS tasks are running, the engine sends heartbeats and the harness answers."""
 
 import time
 from collections.abc import Sequence
@@ -6,11 +6,13 @@ from functools import partial
 from typing import Any
 
 from engine.core.installation import COMMAND
+from infra.deploy.health.harness import check_harness
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
 from infra.deploy.health.swarm import check_emulated_swarm
 from infra.deploy.health.tasks import describe_services, desired_counts
 from infra.deploy.pause_plan import PauseState, pause_state_of
 from infra.deploy.run import DeployCheckVerdict
+from infra.names import HARNESS_RESOURCE_TYPE
 
 __all__ = ["check_agents"]
 
@@ -23,6 +25,7 @@ HEARTBEAT = "heartbeat/engine"
 def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
     """Check that the agents' ECS tasks are running and that the engine is alive.
 
+    If the environment has an AgentCore harness, check that too.
     The verdict is ``CONTROL_PLANE_ONLY`` if there are no ECS services or no heartbeat to check.
     """
     if "AWS::ECS::Service" not in sight.kinds:
@@ -38,6 +41,8 @@ def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
         proven = [_check_tasks(services(), told)]
     else:
         proven = [_check_tasks(services(), told), _check_heartbeat(sight, told)]
+    if HARNESS_RESOURCE_TYPE in sight.kinds:
+        told.append(check_harness(sight))
     verdict = DeployCheckVerdict.OK if all(proven) else DeployCheckVerdict.CONTROL_PLANE_ONLY
     return DeployCheckObservation("; ".join(told), verdict)
 

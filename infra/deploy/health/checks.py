@@ -13,12 +13,14 @@ from infra.deploy.cloud import AwsAccountClient
 from infra.deploy.health.agents import check_agents
 from infra.deploy.health.data import check_opensearch, dynamodb_canary, kinesis_round_trip
 from infra.deploy.health.endpoints import http_health, lambda_invocation, websocket_round_trip
+from infra.deploy.health.harness import HARNESS_TIMEOUT_S
 from infra.deploy.health.latency import latency_check
 from infra.deploy.health.suite import DeployCheckContext, DeployHealthCheck, run_checks
 from infra.deploy.journal import DeployRunStore, write_durably
 from infra.deploy.report import HealthReport
 from infra.deploy.run import DeployCheckResult
 from infra.environments import Environment
+from infra.names import HARNESS_RESOURCE_TYPE
 
 __all__ = ["DeploymentUnderCheck", "run_health_checks"]
 
@@ -63,6 +65,7 @@ def run_health_checks(
     outputs = cloud.outputs([stack.name for stack in stacks])
     measured: dict[str, float] = {}
     sight = DeployCheckContext(environment, cloud, outputs, build, frozenset(kinds), shelf.emulator)
+    agents_s = 150 + (HARNESS_TIMEOUT_S if HARNESS_RESOURCE_TYPE in kinds else 0)
     checks = (
         DeployHealthCheck("dynamodb", dynamodb_canary),
         DeployHealthCheck("kinesis", kinesis_round_trip, timeout_s=15),
@@ -72,7 +75,7 @@ def run_health_checks(
         DeployHealthCheck("http", http_health, timeout_s=20),
         DeployHealthCheck("websocket", websocket_round_trip, timeout_s=20),
         # A newly started swarm bootstraps while the other checks run.
-        DeployHealthCheck("agents", check_agents, timeout_s=150, tries=2, begins_first=True),
+        DeployHealthCheck("agents", check_agents, timeout_s=agents_s, tries=2, begins_first=True),
         DeployHealthCheck(
             "performance",
             latency_check(_read_baseline(shelf), measured.update),
