@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import aws_cdk as cdk
-from aws_cdk import aws_bedrockagentcore as agentcore
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_ssm as ssm
+from aws_cdk.aws_bedrockagentcore import CfnHarness
 
 from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.llm.harness_turns import MAX_ITERATIONS, allowed_tools
@@ -34,8 +34,6 @@ IDLE_SESSION_S = 15 * 60
 MAX_SESSION_S = 2 * 3600
 """Longer than the highest time limit of an investigation."""
 
-_Harness = agentcore.CfnHarness
-
 
 def build_harness(part: StackContext, security: SecurityStack) -> cdk.Stack | None:
     """Create the Harness stack, or return None if the environment has no harness.
@@ -49,19 +47,19 @@ def build_harness(part: StackContext, security: SecurityStack) -> cdk.Stack | No
     guardrail, version = _guardrail(part, stack, security, llm)
     models = [it for it in llm.on_bedrock(part.environment.region) if it]
     tools = [it for it in open_toolbox(Path(), log_lines=llm.send_logs).specs() if it.is_read_only]
-    harness = _Harness(
+    harness = CfnHarness(
         stack,
         "Harness",
         harness_name=part.names.harness,
         execution_role_arn=_execution_role(part, stack, security, models, guardrail).role_arn,
         model=_model(models[0], guardrail, version),
-        system_prompt=[_Harness.HarnessSystemContentBlockProperty(text=SYSTEM_PROMPT)],
+        system_prompt=[CfnHarness.HarnessSystemContentBlockProperty(text=SYSTEM_PROMPT)],
         tools=[_inline_function(it) for it in tools],
         allowed_tools=allowed_tools(tools),
         # Without this, AgentCore creates a memory that keeps every conversation.
-        memory=_Harness.HarnessMemoryConfigurationProperty(disabled={}),
+        memory=CfnHarness.HarnessMemoryConfigurationProperty(disabled={}),
         # The investigation loop shortens results itself, and the model must cite early ones.
-        truncation=_Harness.HarnessTruncationConfigurationProperty(strategy="none"),
+        truncation=CfnHarness.HarnessTruncationConfigurationProperty(strategy="none"),
         max_iterations=MAX_ITERATIONS,
         max_tokens=MAX_REPLY_TOKENS,
         timeout_seconds=llm.within_s,
@@ -99,9 +97,11 @@ def _guardrail(
     return guardrail.attr_guardrail_arn, build_guardrail_version(stack, guardrail).attr_version
 
 
-def _model(model: str, guardrail: str, version: str) -> _Harness.HarnessModelConfigurationProperty:
-    return _Harness.HarnessModelConfigurationProperty(
-        bedrock_model_config=_Harness.HarnessBedrockModelConfigProperty(
+def _model(
+    model: str, guardrail: str, version: str
+) -> CfnHarness.HarnessModelConfigurationProperty:
+    return CfnHarness.HarnessModelConfigurationProperty(
+        bedrock_model_config=CfnHarness.HarnessBedrockModelConfigProperty(
             model_id=model,
             api_format="converse_stream",
             max_tokens=MAX_REPLY_TOKENS,
@@ -112,21 +112,21 @@ def _model(model: str, guardrail: str, version: str) -> _Harness.HarnessModelCon
     )
 
 
-def _inline_function(tool: ToolSpec) -> _Harness.HarnessToolProperty:
-    function = _Harness.HarnessInlineFunctionConfigProperty(
+def _inline_function(tool: ToolSpec) -> CfnHarness.HarnessToolProperty:
+    function = CfnHarness.HarnessInlineFunctionConfigProperty(
         description=tool.description, input_schema=tool.input_schema
     )
-    return _Harness.HarnessToolProperty(
+    return CfnHarness.HarnessToolProperty(
         type="inline_function",
         name=tool.name,
-        config=_Harness.HarnessToolConfigurationProperty(inline_function=function),
+        config=CfnHarness.HarnessToolConfigurationProperty(inline_function=function),
     )
 
 
-def _session_limits() -> _Harness.HarnessEnvironmentProviderProperty:
-    return _Harness.HarnessEnvironmentProviderProperty(
-        agent_core_runtime_environment=_Harness.HarnessAgentCoreRuntimeEnvironmentProperty(
-            lifecycle_configuration=_Harness.LifecycleConfigurationProperty(
+def _session_limits() -> CfnHarness.HarnessEnvironmentProviderProperty:
+    return CfnHarness.HarnessEnvironmentProviderProperty(
+        agent_core_runtime_environment=CfnHarness.HarnessAgentCoreRuntimeEnvironmentProperty(
+            lifecycle_configuration=CfnHarness.LifecycleConfigurationProperty(
                 idle_runtime_session_timeout=IDLE_SESSION_S, max_lifetime=MAX_SESSION_S
             )
         )
