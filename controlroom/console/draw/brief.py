@@ -139,11 +139,11 @@ def _chart_lines(
 ) -> list[StyledLine]:
     """Draw the error rate and any latency side by side, as sparklines if ``height`` is below 3."""
     errors, latency = charts.error_series(trend), charts.latency_series(trend)
-    both = (errors, latency) if any(it != NO_DATA for it in latency.values) else (errors,)
+    series = (errors, latency) if any(it != NO_DATA for it in latency.values) else (errors,)
     # The newest interval may have ended before the incident, and would contradict its impact.
     minutes = len(trend.errors_permille) * trend.step_ms // 60_000
     span = f" in {minutes} min" if minutes else ""
-    both = tuple(it._replace(title=it.title + span, newest="") for it in both)
+    both = tuple(it._replace(title=it.title + span, newest="") for it in series)
     each = min(width - LABEL_WIDTH, MAX_CHART_WIDTH) // len(both)
     if height >= 3:
         markers = charts.markers_of(state)
