@@ -334,8 +334,9 @@ class EpochChanges(PendingEpoch):
         return objection_to_report(change, self.ordered_so_far.workloads)
 
     def _has_newer_fields(self, fleet: Manifest) -> bool:
-        """Check whether ``fleet`` has actions or watched namespaces that the ledger's format lacks."""
-        if fleet.has_workloads and not self.catalogue.allows(WorkloadsChanged):
+        """Check whether ``fleet`` has actions, watched namespaces or kinds that the ledger's format lacks."""
+        has_new_kind = any(it.kind == "datastore" for it in fleet.service)
+        if (fleet.has_workloads or has_new_kind) and not self.catalogue.allows(WorkloadsChanged):
             return True
         return not self.catalogue.allows(RunCommand) and any(it.commands for it in fleet.service)
 

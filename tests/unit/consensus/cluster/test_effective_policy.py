@@ -50,6 +50,7 @@ from tests.cluster_harness import (
     ClusterHarness,
     restart,
 )
+from tests.unit.consensus.state_machine.test_plan_requests import on_format_4_3
 
 GRACE = AuthorId("grace")
 MAILER = ServiceDiscovered(ServiceName("mailer"), release="2.0", shown="Mailer")
@@ -150,6 +151,15 @@ def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
     )
     following = counted.following(charter)
     assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
+
+
+def test_format_4_3_accepts_no_service_of_a_kind_that_its_releases_reject() -> None:
+    store = msgspec.structs.replace(SMALLER.service[-1], kind="datastore")
+    fleet = msgspec.structs.replace(SMALLER, service=(*SMALLER.service[:-1], store))
+    change = FleetReplaced(command(), encode(fleet))
+
+    assert "admin upgrade" in changes(on_format_4_3()).order(1, OPERATOR, 0, change)
+    assert changes().order(1, OPERATOR, 0, change) == ""
 
 
 def test_an_upgrade_can_be_withdrawn_only_before_it_takes_effect() -> None:
