@@ -176,7 +176,7 @@ class PolledQuery(Generic[Query, Answer]):
         if self._query is not None and not self._is_waiting and now_ns >= self._due_ns:
             self._is_waiting, self._due_ns = True, now_ns + self._every_ns
             # A coroutine would never be awaited if the view closed before the worker started.
-            fetch = partial(self._fetch, self._query)
+            fetch: Callable[[], Awaitable[None]] = partial(self._fetch, self._query)
             self._view.run_worker(fetch, group="queries", exit_on_error=False)
 
     async def _fetch(self, query: Query) -> None:
