@@ -291,6 +291,8 @@ class DiscoveredEntryPoint(msgspec.Struct, frozen=True):
 def kind_of(program: str) -> tuple[str, bool]:
     """Return the service type of ``program``, such as ``redis``, and whether it is a datastore."""
     words = set(re.split(r"[^a-z]+", program.lower()))
+    if "exporter" in words:  # An exporter is named after its store, but serves HTTP.
+        return "http", False
     for kind, programs in DATASTORE_PROGRAMS.items():
         if words & set(programs):
             return kind or "http", True
@@ -299,10 +301,9 @@ def kind_of(program: str) -> tuple[str, bool]:
 
 def service_kind(program: str) -> str:
     """Return the ``kind`` of a service that runs ``program``, for the settings."""
-    kind = kind_of(program)[0]
+    kind, is_store = kind_of(program)
     words = re.split(r"[^a-z]+", program.lower())
-    # An exporter is named after its store, but serves HTTP.
-    is_other_store = not _STORES_WITHOUT_HTTP.isdisjoint(words) and "exporter" not in words
+    is_other_store = is_store and not _STORES_WITHOUT_HTTP.isdisjoint(words)
     return "datastore" if kind == "http" and is_other_store else kind
 
 

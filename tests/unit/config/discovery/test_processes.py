@@ -98,6 +98,7 @@ def test_a_database_is_recognised_by_its_listening_program_whatever_its_name(
     assert kind_of("shop-data mariadbd") == ("http", True)
     assert service_kind("shop-data mariadbd") == "datastore"
     assert service_kind("mysqld_exporter") == "http"
+    assert kind_of("prometheus-redis-exporter") == ("http", False)
 
 
 @pytest.mark.parametrize(
