@@ -28,6 +28,8 @@ MIN_SIMILARITY = 0.2
 
 Unrelated queries score lower.
 """
+MIN_SIMILARITY_IF_UNRELATED = 0.3
+"""Minimum similarity for a query whose words do not show that it is about the runbooks."""
 
 
 class TextEmbedder(Protocol):
@@ -91,11 +93,12 @@ class EmbeddingFinder:
         by_words = {it.entry.key: it for it in self._near.find(question, MAX_RESCORED)}
         scores = {key: KEYWORD_SCORE_WEIGHT * it.score for key, it in by_words.items()}
         rows = self._near.shelf.vectors(self._model, question, MAX_COMPARED_VECTORS)
+        least = MIN_SIMILARITY if self._near.is_related(question) else MIN_SIMILARITY_IF_UNRELATED
         if rows:
             vectors = np.frombuffer(b"".join(it for _, it in rows), np.float32)
             likeness = vectors.reshape(len(rows), -1) @ encoder.vector(question.text)
             for (key, _), like in zip(rows, likeness.tolist(), strict=True):
-                if key in scores or like >= MIN_SIMILARITY:
+                if key in scores or like >= least:
                     scores[key] = scores.get(key, 0.0) + like
         best = nlargest(most, scores, key=scores.__getitem__)
         found = (by_words.get(it) or self._unsaid(it) for it in best)

@@ -17,7 +17,12 @@ from engine.incidents.runbooks.entry import (
 )
 from engine.incidents.runbooks.incident_entries import entries_of
 from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry, content_hash_of
-from engine.incidents.runbooks.terms import keywords_for_fault, search_terms
+from engine.incidents.runbooks.terms import (
+    is_everyday_word,
+    is_operations_word,
+    keywords_for_fault,
+    search_terms,
+)
 from engine.stream.past_incidents import PastIncident
 
 MAX_CACHED_INDEXES = 64
@@ -88,8 +93,26 @@ class RunbookSearch:
                 self.shelf.change(source, changed, gone)
 
     def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
-        """Return the best matches for ``question``, best first."""
-        return self.shelf.find(question, most)
+        """Return the best matches for ``question``, best first. An unrelated question has none."""
+        return self.shelf.find(question, most) if self.is_related(question) else []
+
+    def is_related(self, question: RunbookQuery) -> bool:
+        """Check whether a query is about the indexed subjects, and does not just share a word with them.
+
+        A related query names a service, uses a word of operations, or shares a specific word or
+        most of its words with the index. A single word is always searched for.
+        """
+        terms = search_terms(question.text)
+        services = search_terms(" ".join(self._services))
+        if (
+            question.service
+            or question.kind
+            or len(terms) < 2
+            or any(it in services or is_operations_word(it) for it in terms)
+        ):
+            return True
+        known = self.shelf.known_terms(terms)
+        return 2 * len(known) > len(terms) or not all(map(is_everyday_word, known))
 
     def runbook_at(self, places: Sequence[str]) -> SearchEntry | None:
         """Return the first indexed runbook among the given file paths, or None."""

@@ -233,13 +233,24 @@ class SearchIndex:
         entry = _entry(*of_entry)
         return SearchMatch(entry, _tidy(excerpt, entry.title), score)
 
+    def known_terms(self, words: Sequence[str]) -> set[str]:
+        """Return those of ``words`` that occur in the index, in any form."""
+        self._load_terms(words)
+        rows = self._db.execute(
+            "SELECT stems.doc FROM temp.stems JOIN frequencies ON frequencies.term = stems.term"
+        )
+        return {words[int(place)] for (place,) in rows}
+
+    def _load_terms(self, words: Sequence[str]) -> None:
+        self._db.execute("DELETE FROM temp.asked")
+        self._db.executemany("INSERT INTO temp.asked (rowid, word) VALUES (?, ?)", enumerate(words))
+
     def _telling(self, words: Sequence[str]) -> list[str]:
         """Choose which of the query's words to search for: those that occur in the index, rarest first.
 
         More common words are dropped once the chosen ones would match more than ``MAX_MATCHES`` documents.
         """
-        self._db.execute("DELETE FROM temp.asked")
-        self._db.executemany("INSERT INTO temp.asked (rowid, word) VALUES (?, ?)", enumerate(words))
+        self._load_terms(words)
         known = self._db.execute(
             # Group by stem, so that three forms of one word count only once.
             "SELECT max(stems.doc) AS place, entries FROM temp.stems"

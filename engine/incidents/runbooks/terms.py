@@ -69,6 +69,28 @@ for _line in _SYNONYMS_TEXT.strip().splitlines():
     for _word in _line.split():
         _SYNONYMS.setdefault(_word, {}).update(dict.fromkeys(_line.split()))
 
+_EVERYDAY_WORDS_TEXT = """
+about after again also back batch before best big book but call change check come copy day drive file find first get
+give go good help here home job just keep know last late leader left like long look machine make manager many master me
+message need new next now off old one only open order other out page people place plan please put report request room
+see send set should show some space start take task team tell them then thing time today too two up update use version
+waiting want way week well who work would write year
+"""
+_EVERYDAY_WORDS = frozenset(_EVERYDAY_WORDS_TEXT.split())
+"""Words that are as common in questions on other subjects as they are in runbooks."""
+_OPERATIONS_WORDS = frozenset(_SYNONYMS) | frozenset(" ".join(_FAULT_KEYWORDS.values()).split())
+
+
+def is_everyday_word(word: str) -> bool:
+    """Check whether a search term is too common to show what a query is about."""
+    return word in _EVERYDAY_WORDS or word.removesuffix("s") in _EVERYDAY_WORDS
+
+
+def is_operations_word(word: str) -> bool:
+    """Check whether a search term shows by itself that a query is about running software."""
+    is_listed = word in _OPERATIONS_WORDS or word[:-1] in _OPERATIONS_WORDS
+    return is_listed and not is_everyday_word(word)
+
 
 def search_terms(question: str) -> tuple[str, ...]:
     """Return the distinct search terms of a query in order, without stop words.

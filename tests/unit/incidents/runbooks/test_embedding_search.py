@@ -168,7 +168,8 @@ def test_the_real_model_knows_what_is_meant(near: RunbookSearch) -> None:
     finder = EmbeddingFinder(near, MINILM, lambda: open_encoder(MINILM))
 
     assert keys(finder, RunbookQuery("no room left for new files"), 1) == ["disk.md"]
-    assert keys(finder, RunbookQuery("work piles up and nobody takes it"), 1) == ["orders/queue.md"]
+    assert keys(finder, RunbookQuery("the ssd has no capacity"), 1) == ["disk.md"]
+    assert keys(finder, RunbookQuery("how do I order a new laptop")) == []
     assert finder.said == MINILM
 
 

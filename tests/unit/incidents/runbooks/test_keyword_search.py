@@ -253,3 +253,25 @@ def test_synonyms_rank_after_exact_matches(ours: Path) -> None:
     found = library.find(RunbookQuery("journals pods"))
     assert [it.entry.key for it in found] == ["KubePodCrashLooping.md", "disk.md"]
     assert [it.score for it in found] == sorted((it.score for it in found), reverse=True)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_found"),
+    [
+        ("how do i request vacation", False),
+        ("what time is lunch", False),
+        ("the coffee machine is empty", False),
+        ("request", True),
+        ("request rate", True),
+        ("haproxy acts weird somehow", True),
+        ("the site is sluggish since lunch", True),
+    ],
+)
+def test_an_unrelated_question_finds_nothing(tmp_path: Path, text: str, is_found: bool) -> None:
+    (tmp_path / "ddos.md").write_text(
+        "# DDoS\n\nThe machine is slow all the time. Limit the request rate in HAProxy."
+    )
+    search = RunbookSearch(SearchIndex())
+    search.take_runbooks(tmp_path)
+
+    assert bool(search.find(RunbookQuery(text))) is is_found
