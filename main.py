@@ -851,7 +851,8 @@ def answer_question(
             raise ValueError(str(error)) from None
         return None
     asking = importlib.import_module("engine.incidents.ask.flow")
-    return (yield from asking.generate_answers(place, text, width))
+    loop = importlib.import_module("engine.incidents.investigations.questions")
+    return (yield from asking.generate_answers(place, text, width, loop.investigate_question))
 
 
 def request_investigation(place: "Path | RemoteEngine", incident: str) -> str:

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 __all__ = ["add_arguments", "run"]
 
 PIPED_WIDTH = 100
+MAX_NAMED_INCIDENTS = 5
 MAX_DIFF_BYTES = 1 << 20
 
 
@@ -143,6 +144,7 @@ def _answer(
     """Print the rule-based answer to the user's question, then replace it with the LLM's, if any."""
     from engine.incidents.ask.briefing import build_llm_request
     from engine.incidents.ask.builtin_answer import build_answer
+    from engine.incidents.ask.evidence_ids import parse_evidence_id
     from engine.incidents.ask.external_context import add_external_context
     from engine.incidents.ask.flow import llm_worker_socket
     from engine.incidents.ask.pasted_input import explain_diff
@@ -150,13 +152,16 @@ def _answer(
     from engine.incidents.postmortem.history import zone_at
     from engine.incidents.postmortem.log_examples import with_log_examples
     from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
-    from engine.llm.request import LlmTask
+    from engine.llm.request import LlmFailure, LlmTask
 
     services = tuple(it.name for it in library.fleet.service)
     more = partial(add_external_context, library.ledger, known, _progress)
     if args.postmortem:
         if known.told is None:
             raise CommandError("there are no incidents yet")
+        if known.is_ambiguous and not known.question.is_of_now:
+            numbers = ", ".join(f"#{it.number}" for it in known.incidents[:MAX_NAMED_INCIDENTS])
+            raise CommandError(f"several incidents fit, such as {numbers}; name one of them")
         order = build_llm_request(known, LlmTask.POSTMORTEM, services, strong=args.strong)
         written = _ask_llm(order, llm_worker_socket(folder), more)
         template = None if written is None else template_with_llm_story(written)
@@ -172,9 +177,25 @@ def _answer(
         task = LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
     first = first_line(build_answer(known)) if task is not LlmTask.CHANGE else ""
     order = build_llm_request(known, task, services, given=given, ours=first, strong=args.strong)
-    # Without evidence, the LLM could only invent an answer.
-    scribe = llm_worker_socket(folder) if order.pieces else None
-    _print_answer(ours, order, scribe, more, as_json=args.json)
+    scribe = llm_worker_socket(folder)
+
+    def by_model() -> "CitedAnswer | None":
+        is_question = task is LlmTask.ANSWER and parse_evidence_id(" ".join(args.question)) is None
+        if is_question and folder is not None and scribe is not None:
+            from engine.incidents.investigations.questions import investigate_question
+
+            found = investigate_question(
+                folder, scribe, known, ours, _progress, fallback_only=args.strong
+            )
+            if isinstance(found, LlmFailure):
+                _report_failure(found.why)
+                return None
+            if found is not None or known.is_ambiguous:
+                return found
+        # Without evidence, the LLM could only invent an answer.
+        return _reworded(ours, order, scribe, more) if order.pieces else None
+
+    _print_answer(ours, by_model if scribe is not None else None, as_json=args.json)
 
 
 def _explain_line(args: argparse.Namespace) -> None:
@@ -188,32 +209,35 @@ def _explain_line(args: argparse.Namespace) -> None:
     folder = args.run_dir or (live[0].paths.private if live else None)
     order = LlmRequest(LlmTask.LINE, given=mask_variables(args.line), strong=args.strong)
     scribe = None if args.no_model else llm_worker_socket(folder)
-    _print_answer(explain_log_line(args.line), order, scribe, as_json=args.json)
+    ours = explain_log_line(args.line)
+    by_model = partial(_reworded, ours, order, scribe, lambda it: it)
+    _print_answer(ours, by_model if scribe is not None else None, as_json=args.json)
+
+
+def _reworded(
+    ours: "CitedAnswer", order: "LlmRequest", scribe: Path | None, more: "More"
+) -> "CitedAnswer | None":
+    """Return the rule-based answer with the LLM's description of the evidence, or None on failure."""
+    from engine.incidents.ask.rewriting import merge_llm_text
+
+    written = _ask_llm(order, scribe, more)
+    return None if written is None else merge_llm_text(ours, written)
 
 
 def _print_answer(
-    ours: "CitedAnswer",
-    order: "LlmRequest",
-    scribe: Path | None,
-    more: "More" = lambda it: it,
-    *,
-    as_json: bool,
+    ours: "CitedAnswer", by_model: "Callable[[], CitedAnswer | None] | None", *, as_json: bool
 ) -> None:
     """Print the LLM's answer, or the given rule-based answer if the LLM gives none.
 
     On a terminal, the rule-based answer is shown while the LLM is working.
     """
-    from engine.incidents.ask.rewriting import merge_llm_text
-
+    shown = _show(ours) if not as_json and (by_model is None or sys.stdout.isatty()) else 0
+    written = by_model() if by_model is not None else None
     if as_json:
-        written = _ask_llm(order, scribe, more)
-        _write_json(ours if written is None else merge_llm_text(ours, written))
-        return
-    shown = _show(ours) if scribe is None or sys.stdout.isatty() else 0
-    written = _ask_llm(order, scribe, more)
-    if written is not None:
+        _write_json(written or ours)
+    elif written is not None:
         _erase_lines(shown)
-        _show(merge_llm_text(ours, written))
+        _show(written)
         if sys.stderr.isatty():
             print(
                 f"rate this answer: {COMMAND} admin llm-usage --helped, or --did-not-help",
@@ -239,8 +263,12 @@ def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnsw
     _progress("")
     if isinstance(word, LlmAnswer):
         return word
-    print(f"showing the built-in answer instead of an LLM answer: {word.why}", file=sys.stderr)
+    _report_failure(word.why)
     return None
+
+
+def _report_failure(why: str) -> None:
+    print(f"showing the built-in answer instead of an LLM answer: {why}", file=sys.stderr)
 
 
 def _show_evidence(lines: "Iterable[str]", *, as_json: bool) -> None:
@@ -279,5 +307,6 @@ def _erase_lines(lines: int) -> None:
 
 def _progress(line: str) -> None:
     if sys.stderr.isatty():
-        sys.stderr.write(f"\r\x1b[K{line}")
+        # A line that wraps could not be erased.
+        sys.stderr.write(f"\r\x1b[K{line[: shutil.get_terminal_size().columns - 1]}")
         sys.stderr.flush()

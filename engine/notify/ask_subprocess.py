@@ -42,6 +42,7 @@ class AskOutput(msgspec.Struct, frozen=True):
     parts: tuple[AskSection, ...] = ()
     written_by: str = ""
     marks: tuple[str, ...] = ()
+    understood: str = ""
 
 
 class AskRunner:

@@ -85,6 +85,7 @@ async def test_log_lines_need_the_flag_and_the_reports_do_not(paths: DataPaths) 
     assert "--log-lines" not in with_flag["log_patterns"]
     assert MARKER not in without["log_patterns"]
     assert "--log-lines" in without["log_patterns"]
+    assert without["ask"].splitlines()[1].startswith("Understood: ")
     assert without["incident"] == with_flag["incident"]
 
 

@@ -1,6 +1,8 @@
 """The documented output for the recorded incident matches what the commands print."""
 
 import shlex
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -12,10 +14,15 @@ LEDGER = "assets/incidents/kill-payments/ledger.sqlite"
 
 
 @pytest.fixture(autouse=True)
-def _from_a_checkout(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def _from_a_checkout(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     monkeypatch.chdir(REPOSITORY)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", "UTC")
+        time.tzset()
+        yield
+    time.tzset()
 
 
 def test_the_answers_in_the_readme_match_the_real_output(

@@ -33,6 +33,8 @@ class CitedAnswer(msgspec.Struct, frozen=True):
     """The LLM that wrote the answer and its cost. Empty for a built-in answer."""
     marks: tuple[str, ...] = ()
     """Warnings about the answer's reliability, shown above it."""
+    understood: str = ""
+    """Which question and which incidents the answer is about. It is shown first."""
 
 
 def format_answer(answer: CitedAnswer, width: int) -> str:
@@ -46,6 +48,8 @@ def format_answer(answer: CitedAnswer, width: int) -> str:
         if it
     ]
     blocks[:0] = [textwrap.fill(f"▲ {plain(mark)}", width) for mark in answer.marks]
+    if answer.understood:
+        blocks.insert(0, textwrap.fill(plain(answer.understood), width, break_on_hyphens=False))
     for part in answer.parts:
         items = (
             textwrap.fill(f"- {said}", width, subsequent_indent="  ", break_on_hyphens=False)

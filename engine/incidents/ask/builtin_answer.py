@@ -1,16 +1,18 @@
 """The built-in answer to a question, produced immediately and without an LLM. No I/O."""
 
 import re
+import textwrap
 from collections.abc import Iterator, Mapping
 from datetime import tzinfo
 
 import msgspec
 
 from engine.core.installation import COMMAND
-from engine.core.types import FaultKind
 from engine.incidents.ask.answer import CitedAnswer, Part, Statement
 from engine.incidents.ask.evidence_ids import incident_id, runbook_id, service_state_id
 from engine.incidents.ask.first_line import (
+    CHANGE_FAULTS,
+    NOT_RECORDED,
     USER_IMPACT_SUBJECT,
     IncidentAnswerer,
     answer_counts_by_service,
@@ -35,6 +37,14 @@ from engine.incidents.ask.question import (
     format_short_time,
     incident_keywords,
 )
+from engine.incidents.ask.releases import is_release
+from engine.incidents.ask.understanding import (
+    NOT_UNDERSTOOD,
+    describe_scope,
+    quote_words,
+    understood_line,
+    what_can_be_asked,
+)
 from engine.incidents.ask.user_availability import UserAvailability
 from engine.incidents.postmortem.first_page import times_note
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
@@ -57,7 +67,9 @@ from engine.stream.state import WarningRow
 MAX_REASONS = 4
 MAX_OUTLIERS = 5
 MAX_EARLIER_INCIDENTS = 5
+MAX_CANDIDATES = 8
 MAX_TASKS = 3
+MAX_TITLE_CHARACTERS = 70
 MAX_LISTED_INCIDENTS = 20
 """Maximum number of incidents listed for a time range. ``incident list`` shows all."""
 FRESH_MS = 60_000
@@ -124,6 +136,10 @@ class AnswerFacts(msgspec.Struct, frozen=True):
     """Whether findings have their own texts, in which case an LLM must not receive these facts."""
     changes: tuple[ShownChange, ...] | None = None
     """The changes in the question's time range, newest first, if it asks for them and a change log exists."""
+    terms: tuple[str, ...] = ()
+    """The words of the question that selected ``incidents``, or that no incident has."""
+    is_ambiguous: bool = False
+    """Whether the question is about one incident, and all of ``incidents`` fit."""
 
 
 def number_of(key: str) -> str:
@@ -137,6 +153,11 @@ def build_answer(known: AnswerFacts, zone: tzinfo | None = None) -> CitedAnswer:
     Times are shown in the given time zone.
     """
     return _AnswerBuilder(known, zone).answer()
+
+
+def answered_incident(known: AnswerFacts) -> str:
+    """Return the key of the one incident that the built-in answer is about, or an empty string."""
+    return _AnswerBuilder(known, None).incident
 
 
 class _AnswerBuilder:
@@ -153,7 +174,61 @@ class _AnswerBuilder:
         self._told = None if is_listed and others else known.told
         self._id = number_of(known.told.incident) if known.told is not None else ""
 
+    @property
+    def _is_ambiguous(self) -> bool:
+        return self._known.is_ambiguous and not (self._is_of_service or self._of_change_log())
+
+    @property
+    def incident(self) -> str:
+        """The key of the incident that the direct answer is about. Empty if it covers several."""
+        known, question = self._known, self._known.question
+        if self._told is None or self._is_ambiguous or self._of_change_log():
+            return ""
+        covers_all = (
+            question.aim in (QuestionIntent.REPAIRED, QuestionIntent.WORST)
+            or (question.aim is QuestionIntent.LASTED and bool(question.since_ms))
+            or self._is_of_many
+        )
+        if self._is_of_service or self._is_of_now or (covers_all and len(known.incidents) > 1):
+            return ""
+        return self._told.incident
+
+    def _understood(self) -> str:
+        known, question = self._known, self._known.question
+        if question.is_of_future:
+            return "Understood: a question about the future."
+        if question.aim is QuestionIntent.FROZEN and known.seen_ms:
+            return understood_line(question, "")
+        if self._of_change_log():
+            return understood_line(
+                question, join_with_and(list(question.services)) or "all services"
+            )
+        if not self.incident:
+            return understood_line(question, describe_scope(question, known.terms))
+        row = known.incidents[0]
+        began = format_at_time(row.opened_ms, self._zone, known.now_ms)
+        title = textwrap.shorten(row.title, MAX_TITLE_CHARACTERS, placeholder=" …")
+        return understood_line(question, f"incident #{row.number}, opened {began} ({title})")
+
+    def _candidates(self) -> CitedAnswer:
+        """List the incidents that fit a question about one incident."""
+        rows = sorted(self._known.incidents, key=lambda it: -it.opened_ms)
+        listed = [
+            Statement(f"#{it.number} {self._in_short(it).text}", (it.number,))
+            for it in rows[:MAX_CANDIDATES]
+        ]
+        if (more := len(rows) - len(listed)) > 0:
+            listed.append(Statement(f"{more} earlier incidents: {COMMAND} incident list"))
+        lead = f"{len(rows)} incidents fit. Add the number of one to the question, such as #{rows[0].number}."
+        parts = (Part("Incidents that fit", tuple(listed)),)
+        return CitedAnswer((Statement(lead),), parts, understood=self._understood())
+
     def answer(self) -> CitedAnswer:
+        if self._known.question.is_foreign:
+            reason = Statement(why_unanswerable(self._known.question, self._known.services))
+            return CitedAnswer((reason,), (what_can_be_asked(),), understood=NOT_UNDERSTOOD)
+        if self._is_ambiguous:
+            return self._candidates()
         parts = (
             Part("What happened", tuple(self._in_that_time())),
             Part(
@@ -178,7 +253,8 @@ class _AnswerBuilder:
         lead = [first]
         for it in more:
             lead += filter(None, [_without_repeats(it, " ".join(said.text for said in lead))])
-        return CitedAnswer(tuple(lead), tuple(part for part in order if part.statements))
+        shown = tuple(part for part in order if part.statements)
+        return CitedAnswer(tuple(lead), shown, understood=self._understood())
 
     def _warnings(self) -> Iterator[Statement]:
         """Yield the current warnings, unless the question is about the past or other services."""
@@ -306,7 +382,7 @@ class _AnswerBuilder:
         """Whether the question asks about user-facing downtime and that downtime was measured."""
         question, told = self._known.question, self._known.told
         served, now_ms = self._known.served, self._known.now_ms
-        if not (question.is_of_users and served.measured):
+        if self._known.terms or not (question.is_of_users and served.measured):
             return False
         if not all(served.knows(it, now_ms) for it in self._known.incidents[:1]):
             return False
@@ -344,6 +420,11 @@ class _AnswerBuilder:
     def _nothing(self, subject: str) -> str:
         """Return the answer when no incident matches: none occurred, or the time was not monitored."""
         question, (from_ms, to_ms) = self._known.question, self._known.watched
+        if self._known.terms:
+            about = f" about {subject}" if subject and not question.is_of_users else ""
+            when = f" {question.when}" if question.when else ""
+            terms = quote_words(self._known.terms)
+            return f"{NOT_RECORDED} any incident{about}{when} that matches {terms}."
         until_ms = question.until_ms or self._known.now_ms
         is_watched = 0 < from_ms < until_ms and question.since_ms < to_ms
         if not question.when or not is_watched:
@@ -379,7 +460,7 @@ class _AnswerBuilder:
         is_blamed = told.what_changed is not None and told.what_changed.blamed
         is_asked = self._known.question.aim is QuestionIntent.CHANGE
         if is_asked and suspect is not None and not is_blamed:
-            is_one = suspect.kind in (FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS)
+            is_one = suspect.kind in CHANGE_FAULTS
             said = "suspect" if is_one else "do not suspect"
             yield Statement(
                 f"The agents {said} a release or a setting.", (self._entry("diagnosed"),)
@@ -448,17 +529,26 @@ class _AnswerBuilder:
         """Return the answer to "what changed?" if the question is about no particular incident."""
         known, told, question = self._known, self._told, self._known.question
         is_recent = told is not None and known.now_ms - (told.ended_ms or known.now_ms) < RELATED_MS
-        is_of_incident = told is not None and (is_recent or question.incident or question.at_ms)
+        is_of_incident = told is not None and (
+            question.incident
+            or question.at_ms
+            or question.is_of_failure
+            or (is_recent and not (question.since_ms or known.is_ambiguous))
+        )
         if known.changes is None or is_of_incident:
             return ""
+        if not known.changes and any(
+            it.kind in CHANGE_FAULTS and (question.since_ms or is_recent) for it in known.incidents
+        ):
+            return ""  # The incidents show a change that the change log missed.
         when = question.when or "in the last 24 hours"
         about = f" of {join_with_and(list(question.services))}" if question.services else ""
         if not known.changes:
             return f"The change log has no change{about} {when}."
         at = format_at_time(known.changes[0].at_ms, self._zone, known.now_ms)
-        return (
-            f"The newest change{about} {when} was {at}: {describe_shown_change(known.changes[0])}."
-        )
+        newest = known.changes[0]
+        what = "release" if question.is_of_release and is_release(newest) else "change"
+        return f"The newest {what}{about} {when} was {at}: {describe_shown_change(newest)}."
 
     def _called(self) -> Iterator[Statement]:
         account = self._told.account if self._told is not None else None

@@ -13,6 +13,8 @@ MIN_SIMILARITY = 0.84
 """Minimum similarity for spelling correction. It allows one extra, missing or misplaced letter."""
 SHORT_WORD_LETTERS = 5
 """Length below which a word is too short for fuzzy matching and only swapped letters are corrected."""
+MIN_STEM_LETTERS = 4
+_ENDING = re.compile(r"(?<=\w{4})(?:ing|ies|ed|es|s|y)$")
 
 
 class Concept(StrEnum):
@@ -88,7 +90,7 @@ _WORDS = {
     ),
     Concept.COUNT: "how-many how-much count number wie-viele wie-viel wieviel wieviele anzahl",
     Concept.DO: (
-        "the-fix the-remedy safe go-home sleep schlafen bed bett should-i should-we shall-i shall-we ought-i ought-we must-i must-we can-i can-we need-to to-do what-next what-now how-do do-now next-step "
+        "the-fix the-remedy go-home sleep schlafen bed bett should-i should-we shall-i shall-we ought-i ought-we must-i must-we can-i can-we need-to to-do what-next what-now how-do do-now next-step "
         "next-steps action recommend* advice muss-ich müssen-wir soll-ich sollen-wir kann-ich können-wir zu-tun todo "
         "was-tun nächste-schritte nächster-schritt tun have-to how-can how-to"
     ),
@@ -169,7 +171,7 @@ _WORDS = {
         "till than then there here where what whats which was were be been being am do does did doing has "
         "have had having can could would should shall ought must may might not no yes any anything something everything nothing "
         "some many much more less few other others one two three first second last past recent recently "
-        "latest newest most-recent most-recently new old ago just only also even please tell show give say said know let see look get got "
+        "latest newest most-recent most-recently new old ago just yet only also even please tell show give say said know let see look get got "
         "gets leave make made need want whether whatever really quite very exactly actually ever since while hey hi hello thanks "
         "am pm utc o'clock s t re ve ll d m per vs via etc "
         "der die das den dem des ein eine einen einem einer eines und oder aber wenn ob als am an auf aus bei beim bis "
@@ -230,8 +232,8 @@ _SPELLING_CANDIDATES = [
 _SWAPPED = {
     (it[0], "".join(sorted(it))): it for it in reversed(_EXACT) if 2 < len(it) <= SHORT_WORD_LETTERS
 }
-_ADVERB_OR_PARTICIPLE = re.compile(r"\w{3,}(?:ly|weise|[^e]ed)|(?:\w{2,5})?ge\w{2,}(?<!men)t")
-"""Matches adverbs and participles, which are unlikely to be service names."""
+_ADVERB = re.compile(r"\w{3,}(?:ly|weise)")
+"""Matches adverbs, which rarely change what a question asks for."""
 
 
 def concept_of(word: str) -> Concept | None:
@@ -244,7 +246,7 @@ def concept_of(word: str) -> Concept | None:
     stem = max((it for it in _STEMS if word.startswith(it)), key=len, default="")
     if stem:
         return _STEMS[stem]
-    if word.isdigit() or _ADVERB_OR_PARTICIPLE.fullmatch(word):
+    if word.isdigit() or _ADVERB.fullmatch(word):
         return Concept.FILLER
     return None
 
@@ -252,6 +254,12 @@ def concept_of(word: str) -> Concept | None:
 def is_filler(word: str) -> bool:
     """Check whether a normalized word is a stop word."""
     return _EXACT.get(word) is Concept.FILLER
+
+
+def is_same_word(typed: str, written: str) -> bool:
+    """Check whether a word of a question is a form or an abbreviation of a word of an incident."""
+    stem = _ENDING.sub("", typed)
+    return typed == written or (len(stem) >= MIN_STEM_LETTERS and written.startswith(stem))
 
 
 def concept_of_misspelled(word: str) -> Concept | None:
@@ -268,4 +276,6 @@ def closest_spelling(word: str, names: list[str]) -> str:
     """Return the entry of ``names`` that ``word`` is a misspelling of, or an empty string."""
     if len(word) < SHORT_WORD_LETTERS:
         return ""
-    return next(iter(get_close_matches(word, names, 1, MIN_SIMILARITY)), "")
+    # A different first letter usually makes a different word, as in "hacked" and "acked".
+    alike = [it for it in names if it[:1] == word[0]]
+    return next(iter(get_close_matches(word, alike, 1, MIN_SIMILARITY)), "")

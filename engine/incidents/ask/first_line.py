@@ -6,8 +6,9 @@ from datetime import datetime, tzinfo
 
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.installation import COMMAND
-from engine.core.types import ChangeInitiator
+from engine.core.types import ChangeInitiator, FaultKind
 from engine.incidents.ask.question import ACTION_INTENTS, RECENT_MS, ParsedQuestion, QuestionIntent
+from engine.incidents.ask.understanding import quote_words
 from engine.incidents.ask.user_availability import (
     FRESH_MS,
     UserAvailability,
@@ -40,6 +41,7 @@ MAX_LISTED = 3
 MAX_SERVICES = 8
 MINUTE_MS = 60_000
 MAX_CHANGES_IN_SENTENCE = 2
+CHANGE_FAULTS = (FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS)
 EXACT_MS = 120_000
 """Start and end times of incidents shorter than this are shown with seconds."""
 
@@ -202,15 +204,14 @@ def why_unanswerable(question: ParsedQuestion, services: Iterable[str]) -> str:
     if not question.is_foreign:
         return ""
     if not question.unknown:
-        return (
-            f"{NOT_RECORDED} that. Ask about incidents, for example: why did "
-            f"{next(iter(services), 'it')} fail?"
-        )
-    unknown = join_with_and([f"“{it}”" for it in question.unknown])
+        return "This is not a question about incidents that can be answered without a model."
     known = list(services)
     if (more := len(known) - MAX_SERVICES) > 0:
         known[MAX_SERVICES:] = [f"{more} more services"]
-    return f"{NOT_RECORDED} anything about {unknown}. It covers {join_with_and(known)}."
+    return (
+        f"There is no built-in answer to a question with {quote_words(question.unknown)}. "
+        f"The ledger covers {join_with_and(known)}."
+    )
 
 
 def _list_newest(named: Sequence[str]) -> str:
@@ -477,6 +478,12 @@ class IncidentAnswerer:
         ]
         if blamed:
             return f"The agents blame {'a change' if len(blamed) == 1 else 'these changes'}: {join_with_and(changes)}."
+        suspect = self._told.cause.suspect
+        if not changes and suspect is not None and suspect.kind in CHANGE_FAULTS:
+            return (
+                f"The agents suspect a change whose time is not recorded: {describe_problem(self._account)}. "
+                f"{describe_response(self._account)}"
+            )
         coverage = describe_change_coverage(self._account)
         if changes or coverage:
             listed = [f"{capitalize_first(join_with_and(changes))}."] if changes else []

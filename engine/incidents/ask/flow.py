@@ -8,9 +8,9 @@ from functools import partial
 from pathlib import Path
 
 from engine.core.paths import DataPaths
-from engine.incidents.ask.answer import format_answer
+from engine.incidents.ask.answer import CitedAnswer, format_answer
 from engine.incidents.ask.briefing import build_llm_request
-from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.builtin_answer import AnswerFacts, build_answer
 from engine.incidents.ask.evidence_ids import parse_evidence_id
 from engine.incidents.ask.external_context import add_external_context
 from engine.incidents.ask.lookup import EvidenceLookup
@@ -24,6 +24,10 @@ from engine.llm.request_socket import request_llm_text
 AskProgressCallback = Callable[[str], None]
 AnswerFeedbackCallback = Callable[[bool], None]
 """Callback that records whether the user found the last LLM answer helpful."""
+QuestionInvestigator = Callable[
+    [Path, Path, AnswerFacts, CitedAnswer], CitedAnswer | LlmFailure | None
+]
+"""The signature of ``engine.incidents.investigations.questions.investigate_question``."""
 
 
 def llm_worker_socket(folder: Path | None) -> Path | None:
@@ -46,13 +50,13 @@ def request_llm_answer(
 
 
 def generate_answers(
-    place: Path, text: str, width: int
+    place: Path, text: str, width: int, investigate: QuestionInvestigator | None = None
 ) -> Generator[str, None, AnswerFeedbackCallback | None]:
     """Yield successive answers to a user's question; each replaces the previous one.
 
     The facts come from a data directory or a ledger file. If the user typed an evidence id such as
     ``7:41``, that evidence is shown. If an LLM wrote the answer, the generator returns a callback
-    that records whether the answer helped.
+    that records whether the answer helped. With ``investigate``, a model answers with its tools.
 
     Raises:
         Malformed: The ledger is unusable or has no such incident.
@@ -70,10 +74,19 @@ def generate_answers(
     order = build_llm_request(known, task, services, ours=first_line(build_answer(known)))
     scribe = llm_worker_socket(place if place.is_dir() else None)
     words = format_answer(ours, width)
-    if scribe is None or not order.pieces:
+    if not text or named is not None:
+        investigate = None
+    if scribe is None or not (order.pieces or investigate):
         yield words
         return None
     yield f"{words}\nwaiting for the LLM …"
+    found = investigate(place, scribe, known, ours) if investigate is not None else None
+    if isinstance(found, CitedAnswer):
+        yield format_answer(found, width)
+        return partial(_record_feedback, place)
+    if found is not None or not order.pieces or known.is_ambiguous:
+        yield words if found is None else f"{words}\nshowing the built-in answer: {found.why}"
+        return None
     order = add_external_context(library.ledger, known, lambda _: None, order)
     written = request_llm_answer(order, scribe, lambda _: None)
     if isinstance(written, LlmAnswer):

@@ -28,7 +28,8 @@ from engine.incidents.ask.question import (
     similar_incidents_before,
 )
 from engine.incidents.ask.quoting import relevant_runbooks, search_query_for
-from engine.incidents.ask.releases import releases_in
+from engine.incidents.ask.releases import is_release, releases_in
+from engine.incidents.ask.selection import is_about_an_incident, searchable_words, select_incidents
 from engine.incidents.ask.tool_result_cache import cached_result
 from engine.incidents.ask.user_availability import (
     UserAvailability,
@@ -65,6 +66,7 @@ _GENERIC_NAMESPACES = frozenset({"default"})
 MAX_LOGGED_OUTAGES = 10
 """Number of the newest incidents whose outages are extended by access logs. Each needs a replay."""
 MAX_CHANGES = 10
+MAX_SEARCHED_CHANGES = 200
 MAX_SEARCH_RESULTS = 10
 """Number of search results from which matching runbooks and incidents are selected."""
 
@@ -98,7 +100,8 @@ class EvidenceLookup:
             Malformed: The ledger is damaged or has no such incident.
         """
         rows = self._past.all(progress)
-        told = {word for row in rows for word in incident_keywords(row)}
+        described = self._past.with_finding_texts(rows)
+        told = {word for row in described for word in incident_keywords(row, row.repair)}
         releases = releases_in(read_process_changes(self._sightings))
         states = self._last()
         fleet = with_links(self.fleet, states[-1].links.values() if states else ())
@@ -108,6 +111,8 @@ class EvidenceLookup:
         if why_unanswerable(question, services):
             progress("")
             return AnswerFacts(question, now_ms, services=services)
+        if question.is_of_users and is_about_an_incident(question, rows):
+            question = replace(question, is_of_users=False)
         seen_ms = states[-1].at_ms if states else 0
         last_ms = max([seen_ms, *(max(it.opened_ms, it.closed_ms) for it in rows)])
         until_ms = last_ms if self._past.is_copy else now_ms
@@ -117,7 +122,11 @@ class EvidenceLookup:
             if question.is_of_users
             else None
         )
-        found = matching_incidents(question, rows, until_ms, felt)
+        words = {row.key: searchable_words(row) for row in described}
+        selected = select_incidents(
+            question, matching_incidents(question, rows, until_ms, felt), words, until_ms
+        )
+        found = selected.incidents
         if question.incident and not found:
             newest = ", ".join(row.key for row in rows[:5]) or "none"
             raise Malformed(
@@ -143,6 +152,8 @@ class EvidenceLookup:
             is_of_one=self._past.is_copy and len(rows) == 1,
             warnings=tuple(states[-1].warnings.values()) if states else (),
             changes=self._changes(question, now_ms, for_people=False),
+            terms=selected.terms,
+            is_ambiguous=selected.is_ambiguous,
         )
 
     def _changes(
@@ -154,7 +165,11 @@ class EvidenceLookup:
         period = (question.since_ms or now_ms - LOOKBACK_MS, question.until_ms or LATEST_MS)
         logged = logged_changes(self.ledger, "", *period)
         asked = (it for it in logged if not question.services or it.service in question.services)
-        found = tuple(islice(asked, MAX_CHANGES))
+        newest = list(
+            islice(asked, MAX_SEARCHED_CHANGES if question.is_of_release else MAX_CHANGES)
+        )
+        releases = [it for it in newest if question.is_of_release and is_release(it)]
+        found = tuple((releases or newest)[:MAX_CHANGES])
         return found if for_people else tuple(map(without_texts, found))
 
     def for_people(self, known: AnswerFacts) -> AnswerFacts:

@@ -14,17 +14,21 @@ from msgspec.structs import replace
 
 from engine.config.services import ServiceNameMatcher
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import FaultKind
 from engine.incidents.ask.concepts import (
+    MIN_STEM_LETTERS,
     Concept,
     closest_spelling,
     concept_of,
     concept_of_misspelled,
     is_filler,
+    is_same_word,
     normalize_word,
 )
 from engine.incidents.ask.releases import LiveRelease
 from engine.incidents.ask.time_ranges import parse_time_range
 from engine.incidents.ask.user_availability import transitive_dependencies, user_facing_services
+from engine.incidents.runbooks.terms import keywords_for_fault
 from engine.stream.past_incidents import PastIncident
 
 MAX_CHARACTERS = 2_000
@@ -35,6 +39,8 @@ _WORD = re.compile(r"(?<![\w.-])[\w.-]*\w")
 _CONTRACTION = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
 _INCIDENT = re.compile(r"(?:#|\b(?:incident|vorfall)\s+#?)(\d{1,9})\b", re.IGNORECASE)
 _NOT = re.compile(r"\b(?:not|never|nobody|nicht|nie)\b|n['\u2019]t\b", re.IGNORECASE)
+_MEASURE = re.compile(r"\b(how \w+) (?:is|are)\b")
+"""Matches a question for a quantity, as in "how big is it?", which the status does not answer."""
 MAX_IGNORED_WORD_LETTERS = 3
 """A word must be longer than this to be used as a keyword of an incident."""
 RECENT_MS = 15 * 60_000
@@ -209,6 +215,10 @@ _PRESENT = frozenset(
         "currently",
     ]
 )
+_NEWEST = frozenset({"last", "latest", "newest", "recent", "letzte", "letzten", "letzter"})
+_RELEASE_WORDS = keywords_for_fault(FaultKind.BAD_DEPLOY).split()
+_ANY_FAILURE = ("fail", "error", "down", "issue", "problem")
+"""Beginnings of the words that people use for every kind of incident."""
 _PAST_FORM = re.compile(r"\w{3,}[^e]ed")
 """Matches past forms such as ``failed``, but not ``need``.
 
@@ -241,7 +251,7 @@ class ParsedQuestion(msgspec.Struct, frozen=True):
     is_of_future: bool = False
     is_of_money: bool = False
     is_foreign: bool = False
-    """Whether the question is unrelated to incidents or names a service that does not exist."""
+    """Whether the question was not understood: it has an unknown word, or asks for nothing."""
     words: tuple[str, ...] = ()
     """The words of the question that also occur in incident descriptions."""
     is_of_open: bool = False
@@ -258,6 +268,16 @@ class ParsedQuestion(msgspec.Struct, frozen=True):
     """Whether the question refers to the oldest matching incident rather than the newest."""
     is_of_repair: bool = False
     """Whether the question is about a past fix, as in "why was it restarted?"."""
+    terms: tuple[str, ...] = ()
+    """The words that may describe an incident, such as "disk" or "rollback"."""
+    is_of_newest: bool = False
+    """Whether the question asks for the newest matching incident."""
+    is_of_failure: bool = False
+    """Whether the question mentions a failure, unlike "what was deployed today?"."""
+    is_of_release: bool = False
+    """Whether the question mentions a release, as opposed to changes in general."""
+    has_present_verb: bool = False
+    """Whether the question is explicitly about the present, unlike "root cause payments?"."""
 
     @property
     def is_of_a_time(self) -> bool:
@@ -302,45 +322,22 @@ def parse_question(
         span = replace(span, since_ms=since_ms, said=f"since {named[0]} went live")
     words = _WORD.findall(span.rest)[:MAX_WORDS]
     names = _NameMatcher(fleet, groups)
-    ideas: set[Concept] = set()
     found = {service for it in named for service in releases[it].services}
     if len(found) == len(fleet.service):
         found.clear()  # A release shared by all services does not narrow the question.
-    unknown: list[str] = []
-    heard: list[str] = []
-    place = 0
-    while place < len(words):
-        pair = "-".join(words[place : place + 2])
-        for word, length in ((pair, 2), (words[place], 1)):
-            before = words[place - 1] if place else ""
-            if name := names.match(word, before, words[place + length : place + length + 1]):
-                found.add(name)
-                ideas |= names.beside(word)
-                break
-            if group := names.group(word):
-                ideas.add(group[0])
-                found |= group[1]
-                break
-            idea = concept_of(word)
-            if word in told and idea in (None, Concept.FILLER, Concept.THING):
-                heard.append(word)
-                idea = Concept.FILLER
-            if idea is not None:
-                ideas.add(idea)
-                break
-        else:
-            word, length = words[place], 1
-            if name := names.like(word):
-                found.add(name)
-            elif (idea := concept_of_misspelled(word)) is not None:
-                ideas.add(idea)
-            elif len(parts := re.split(r"[-_.]+", word)) > 1 and any(map(names.has, parts)):
-                words[place : place + 1] = parts
-                continue
-            else:
-                unknown.append(word)
-        place += length
-    aim = next((aim for aim, needed in _INTENT_RULES if needed <= ideas), None)
+    read = _WordReader(names, told)
+    read.read_all(words)
+    ideas, unknown, heard, others = read.concepts, read.unknown, read.keywords, read.others
+    found |= read.services
+    aim, asking = next((it for it in _INTENT_RULES if it[1] <= ideas), (None, frozenset[Concept]()))
+    if asking == {Concept.IS} and (measure := _MEASURE.search(plain)):
+        unknown.append(measure[1])
+    if aim not in AGGREGATE_INTENTS:
+        unknown += [it for it in others if it.isdigit()]
+    elif negation := _NOT.search(text):
+        unknown.append(negation[0])  # A list without the negation would be the opposite answer.
+    is_of_now = not span.since_ms and _is_present_tense(words)
+    terms = [it for it in others if it in heard or _may_describe(it, aim, asking, is_of_now)]
     promise = names.subject if names.subject in found and not names.is_service else ""
     services = tuple(it.name for it in fleet.service if it.name in found)
     return ParsedQuestion(
@@ -363,13 +360,101 @@ def parse_question(
         aim is QuestionIntent.COUNT and not ideas.isdisjoint({Concept.OPEN, Concept.NOW}),
         span.at_ms,
         _is_about_users(ideas, aim, services, promise, names.used),
-        not span.since_ms and _is_present_tense(words),
+        is_of_now,
         tuple(sorted(transitive_dependencies(fleet, services) - set(services))),
         aim is QuestionIntent.WHY and Concept.EVER in ideas and "ever" not in words,
         Concept.REPAIR in ideas
         and aim is QuestionIntent.WHY
         and not (_is_present_tense(words) or _NOT.search(text)),
+        tuple(dict.fromkeys((*named, *terms))),
+        not _NEWEST.isdisjoint(words[:-1]) and not span.since_ms,
+        not ideas.isdisjoint({Concept.TROUBLE, Concept.INCIDENT, Concept.WHY, Concept.BEFORE}),
+        any(is_same_word(it, other) for it in others for other in _RELEASE_WORDS),
+        is_of_now and not _PRESENT.isdisjoint(words),
     )
+
+
+class _WordReader:
+    """Sorts the words of a question into names, concepts, incident keywords and unknown words."""
+
+    def __init__(self, names: "_NameMatcher", incident_words: Collection[str]) -> None:
+        self._names = names
+        self._incident_words = incident_words
+        self.services: set[str] = set()
+        self.concepts: set[Concept] = set()
+        self.keywords: list[str] = []
+        self.unknown: list[str] = []
+        self.others: list[str] = []
+        """The single words that name no service."""
+
+    def read_all(self, words: list[str]) -> None:
+        """Read ``words``, pairs first. A compound that contains a name is split in place."""
+        place = 0
+        while place < len(words):
+            word, before = words[place], words[place - 1] if place else ""
+            after = words[place + 1 : place + 3]
+            if after and self._read_exact(f"{word}-{after[0]}", before, after[1:], is_pair=True):
+                place += 2
+            elif self._read_exact(word, before, after[:1]) or self._read_inexact(word, before):
+                place += 1
+            else:
+                words[place : place + 1] = re.split(r"[-_.]+", word)
+
+    def _read_exact(
+        self, word: str, before: str, after: Sequence[str], *, is_pair: bool = False
+    ) -> bool:
+        if name := self._names.match(word, before, after):
+            self.services.add(name)
+            self.concepts |= self._names.beside(word)
+            return True
+        if group := self._names.group(word):
+            self.concepts.add(group[0])
+            self.services |= group[1]
+            return True
+        concept = concept_of(word)
+        if concept is None and (name := self._names.abbreviated(word)):
+            self.services.add(name)
+            return True
+        if word in self._incident_words and concept in (None, Concept.FILLER, Concept.THING):
+            self.keywords.append(word)
+            concept = Concept.FILLER
+        if concept is None:
+            return False
+        self.concepts.add(concept)
+        if not is_pair or word in self.keywords:
+            self.others.append(word)
+        return True
+
+    def _read_inexact(self, word: str, before: str) -> bool:
+        """Read a misspelled, inflected or unknown word. Return False if it must be split."""
+        if name := self._names.like(word):
+            self.services.add(name)
+            return True
+        if (concept := concept_of(f"{before}-{word}") or concept_of_misspelled(word)) is not None:
+            self.concepts.add(concept)
+        elif len(parts := re.split(r"[-_.]+", word)) > 1 and any(map(self._names.has, parts)):
+            return False
+        elif any(is_same_word(word, it) for it in self._incident_words):
+            self.keywords.append(word)
+        else:
+            self.unknown.append(word)
+        self.others.append(word)
+        return True
+
+
+def _may_describe(
+    word: str, aim: QuestionIntent | None, asking: Collection[Concept], is_of_now: bool
+) -> bool:
+    """Check whether a word can tell incidents apart. ``asking`` are the concepts of the intent."""
+    concept = concept_of(word)
+    if concept in asking or is_filler(word) or word.isdigit():
+        return False
+    if concept is Concept.TROUBLE:
+        return not is_of_now and not word.startswith(_ANY_FAILURE)
+    if concept in (Concept.ALTER, Concept.REPAIR):
+        # These questions name a change or a fix that need not have happened.
+        return aim not in (QuestionIntent.TO_DO, QuestionIntent.DONE, QuestionIntent.BEFORE)
+    return concept in (Concept.THING, Concept.FILLER)
 
 
 def _is_about_users(
@@ -449,6 +534,17 @@ class _NameMatcher:
         """Check whether ``word`` is a service name, a service alias or the name of the SLO."""
         return word in self._plain
 
+    def abbreviated(self, word: str) -> str:
+        """Return the only service that has ``word`` in its name, as in ``redis-server``, or ""."""
+        is_long = len(word) >= MIN_STEM_LETTERS
+        found = {
+            name
+            for spelling, name in self._plain.items()
+            for part in re.split(r"[-_.]", spelling)
+            if part == word or (is_long and part.startswith(word))
+        }
+        return found.pop() if len(found) == 1 else ""
+
     def like(self, word: str) -> str:
         """Return the service or SLO name that ``word`` is a misspelling of, or an empty string."""
         return self._plain.get(closest_spelling(word, list(self._plain)), "")
@@ -456,34 +552,15 @@ class _NameMatcher:
 
 _QUANTIFIERS = frozenset({"any", "many", "much", "no", "some", "more", "our", "viele", "keine"})
 _LOSS_WORDS = frozenset({"lose", "lost", "losing", "missed", "dropped", "verloren"})
-_GENERIC_CONCEPTS = frozenset(
-    {
-        Concept.EVERY,
-        Concept.FILLER,
-        Concept.HOW,
-        Concept.IS,
-        Concept.PART,
-        Concept.THING,
-        Concept.COUNT,
-        Concept.PEOPLE,
-        Concept.WHO,
-        Concept.ALTER,
-        Concept.MONEY,
-        Concept.DO,
-    }
-)
-"""Concepts that occur in questions on any topic, not only on incidents."""
 _EMPTY_CONCEPTS = frozenset(
-    {Concept.EVERY, Concept.FILLER, Concept.THING, Concept.IS, Concept.COUNT}
+    {Concept.EVERY, Concept.FILLER, Concept.THING, Concept.IS, Concept.COUNT, Concept.PART}
 )
 """Concepts that do not form a question unless a name or a time accompanies them."""
 
 
 def _is_off_topic(ideas: set[Concept], is_named: bool, is_timed: bool, has_unknown: bool) -> bool:
-    """Check whether a question is unrelated to the incident history."""
-    if is_named:
-        return has_unknown and ideas <= _GENERIC_CONCEPTS
-    return has_unknown or (not is_timed and ideas <= _EMPTY_CONCEPTS)
+    """Check whether a question is not understood. Any unknown word may be the point of it."""
+    return has_unknown or (not (is_named or is_timed) and ideas <= _EMPTY_CONCEPTS)
 
 
 def format_short_time(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
@@ -546,9 +623,9 @@ def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
     return any(it in services for it in said) if services else bool(said)
 
 
-def incident_keywords(row: PastIncident) -> set[str]:
-    """Return the keywords of an incident's description, without stop words and short words."""
-    said = " ".join((row.title, *row.words))
+def incident_keywords(row: PastIncident, *more: str) -> set[str]:
+    """Return the keywords of an incident's description and of ``more``, without stop words and short words."""
+    said = " ".join((row.title, *row.words, *more))
     found = _WORD.findall(normalize_word(said))
     return {it for it in found if len(it) > MAX_IGNORED_WORD_LETTERS and not is_filler(it)}
 

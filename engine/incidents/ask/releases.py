@@ -4,8 +4,10 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from engine.core.types.changes import ChangeKind
 from engine.incidents.ask.concepts import normalize_word
 from engine.incidents.views.report import ProcessChange
+from engine.stream.changes import ShownChange
 
 __all__ = ["LiveRelease", "releases_in"]
 
@@ -41,3 +43,9 @@ def releases_in(runs: Iterable[ProcessChange]) -> dict[str, LiveRelease]:
                 known = found.get(name, LiveRelease(frozenset(), seen_ms))
                 found[name] = known._replace(services=known.services | {service})
     return found
+
+
+def is_release(change: ShownChange) -> bool:
+    """Check whether a change deployed new code, and did not undo another change."""
+    kinds = (ChangeKind.RELEASE, ChangeKind.HELM, ChangeKind.ARGO_CD, ChangeKind.FLUX)
+    return change.kind in kinds and not change.is_undo

@@ -15,7 +15,7 @@ def merge_llm_text(answer: CitedAnswer, written: LlmAnswer) -> CitedAnswer:
     parts = answer.parts
     if written.line:
         parts = (Part("Suspected line", (Statement(f"line {written.line}: {written.quote}"),)),)
-    return CitedAnswer(lead, parts, attribution_line(written), written.marks)
+    return CitedAnswer(lead, parts, attribution_line(written), written.marks, answer.understood)
 
 
 def first_line(answer: CitedAnswer) -> str:

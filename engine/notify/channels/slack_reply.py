@@ -23,6 +23,8 @@ def render_slack_answer(reply: AskOutput) -> dict[str, object]:
     """
     room = [MAX_TEXT]
     lead = [_text(f"▲ {_safe(mark)}\n") for mark in reply.marks]
+    if reply.understood:
+        lead.insert(0, _text(f"{_safe(reply.understood)}\n", italic=True))
     for said in reply.lead:
         lead += _render_statement(said, room)
         lead.append(_text(" "))

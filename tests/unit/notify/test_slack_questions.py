@@ -23,6 +23,7 @@ from tests.until import until
 OURS = AskOutput(
     (AskStatement("Payments crashed <!channel> & is back.", ("7",)),),
     (AskSection("Why", (AskStatement("It got signal 9, password=hunter22", ("7:9",)),)),),
+    understood="Understood: the cause, for incident #7.",
 )
 
 
@@ -89,6 +90,7 @@ async def test_a_question_is_answered_below_it_with_its_evidence(room: Room) -> 
     assert room.desk.asked == ["why is <checkout> slow, ? see a.example"]
     assert "Payments crashed <!channel> & is back. [7]" in said
     assert "It got signal 9, password=<secret> [7:9]" in said
+    assert "Understood: the cause, for incident #7." in said
 
 
 async def test_a_question_in_an_incident_thread_refers_to_that_incident(room: Room) -> None:

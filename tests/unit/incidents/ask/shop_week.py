@@ -89,6 +89,16 @@ class Week:
             OPERATOR, IncidentAcknowledged(id_, self.harness.key, until_ms, person, "pagerduty")
         )
 
+    def write(self, folder: Path) -> Path:
+        """Write the log as a ledger in ``folder``."""
+        clock, path = SteppedClock(), folder / "ledger.sqlite"
+        ledger = SqliteLedger(path, self.harness.genesis, clock=clock)
+        for entry, at_ms in zip(Notary(self.harness, folder).entries, self.times, strict=True):
+            clock.ms = at_ms
+            ledger.append([entry], clock.monotonic_ns())
+        ledger.close()
+        return path
+
 
 def write_week(folder: Path) -> Path:
     """Write the log as a ledger in ``folder``, with Monday's state history."""
@@ -140,13 +150,7 @@ def write_week(folder: Path) -> Path:
     week.at(11, 9, 4)
 
     _see(folder, (began_ms, ended_ms), (crashed_ms, mended_ms))
-    clock, path = SteppedClock(), folder / "ledger.sqlite"
-    ledger = SqliteLedger(path, harness.genesis, clock=clock)
-    for entry, at_ms in zip(Notary(harness, folder).entries, week.times, strict=True):
-        clock.ms = at_ms
-        ledger.append([entry], clock.monotonic_ns())
-    ledger.close()
-    return path
+    return week.write(folder)
 
 
 def _see(folder: Path, *spans: tuple[int, int]) -> None:

@@ -308,7 +308,7 @@ def test_the_service_in_the_question_is_described_first(
 
     assert ask(run, "is redis well?") == 0
 
-    assert "Redis is ok: " in capsys.readouterr().out.partition("\n\n")[0]
+    assert "Redis is ok: " in capsys.readouterr().out.split("\n\n")[1]
 
 
 def test_diagnosed_incidents_rank_before_those_that_resolved_themselves() -> None:

@@ -140,7 +140,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
             "did 2.4.1 break anything on tuesday?",
             "The ledger has no incident about payments on Tuesday",
         ),
-        ("is 2.5.0 ok?", "anything about “2.5.0”"),
+        ("is 2.5.0 ok?", "question with “2.5.0”"),
         ("does payments work again?", "No incident about payments is open"),
         ("is payments fixed?", "No incident about payments is open"),
         ("is inventory fixed yet?", "still open"),

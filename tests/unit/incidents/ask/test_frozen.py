@@ -33,7 +33,7 @@ def test_a_freeze_comes_first(text: str, *, is_frozen: bool, said: str) -> None:
     question = parse_question(text, MANIFEST, NOW)
     known = AnswerFacts(question, NOW_MS, seen_ms=NOW_MS - 1_000, is_frozen=is_frozen)
 
-    assert format_answer(build_answer(known, UTC), 100).startswith(said)
+    assert format_answer(build_answer(known, UTC), 100).split("\n\n")[1].startswith(said)
 
 
 def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
@@ -55,7 +55,7 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
         build_answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400
     )
 
-    assert said.startswith("All automation is frozen")
+    assert said.split("\n\n")[1].startswith("All automation is frozen")
     cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents voted for it" in line]
     assert len(cited) == len(set(cited)) == 2
     assert said.count("Payments crashed (suspected).") == 1

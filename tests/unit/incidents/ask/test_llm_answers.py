@@ -36,7 +36,7 @@ def test_the_reader_can_rate_the_last_answer(
         next(answers)
     ended.value.value(True)
 
-    first = ours.partition("\n\n")[0]
+    first = "\n\n".join(ours.split("\n\n")[:2])
     assert theirs.startswith(f"{first}\n\nIts pool was too small.")
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         [line] = accounts.lines(0)

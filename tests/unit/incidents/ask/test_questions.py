@@ -49,7 +49,8 @@ def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str])
 
 def test_what_the_log_does_not_say_is_not_made_up(first_line: Callable[[str], str]) -> None:
     asked = listed("unanswerable.txt")
-    wrong = [(text, said) for text in asked if NOT_RECORDED not in (said := first_line(text))]
+    refusal = re.compile(f"{NOT_RECORDED}|no built-in answer|not a question about incidents")
+    wrong = [(text, said) for text in asked if not refusal.search(said := first_line(text))]
 
     assert len(asked) == 40
     assert len(wrong) <= 2, wrong
