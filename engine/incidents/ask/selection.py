@@ -80,7 +80,7 @@ def select_incidents(
         return Selection(rows)
     is_described = question.words or any(_is_required(question, it) for it in question.terms)
     if question.is_of_now and not is_described and question.aim not in _FLEET_INTENTS:
-        lasting = [it for it in rows if not it.closed_ms]
+        lasting: Sequence[PastIncident] = [it for it in rows if not it.closed_ms]
         if question.services and not question.has_present_verb:
             # A question without a tense may mean a past incident that the service itself caused.
             own = [it for it in rows if it.service in question.services]
