@@ -120,12 +120,12 @@ def test_only_restarts_in_close_succession_are_repeated(
 
 
 def test_an_ingress_class_is_unknown_only_if_the_classes_were_listed() -> None:
-    spec = {"ingressClassName": "ngnix", "defaultBackend": {"service": {"name": "orders"}}}
+    spec = {"ingressClassName": "edge", "defaultBackend": {"service": {"name": "orders"}}}
     parts = (workload("orders", WORKS), routed("orders"), other("Ingress", "shop", spec=spec))
     assert not diagnosed(*parts)
     (found,) = diagnosed(*parts, listed=frozenset({"IngressClass"}))["orders"]
-    assert (found.thing, found.detail) == ("Ingress shop", "spec.ingressClassName ngnix")
-    assert not diagnosed(*parts, other("IngressClass", "ngnix"))
+    assert (found.thing, found.detail) == ("Ingress shop", "spec.ingressClassName edge")
+    assert not diagnosed(*parts, other("IngressClass", "edge"))
 
 
 def test_a_called_service_without_pods_has_no_endpoints() -> None:
