@@ -5,7 +5,7 @@ import asyncio
 import os
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
@@ -198,8 +198,9 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     from engine.cli.backtest_inputs import BacktestInputs, read_local_history
     from engine.incidents.backtest.charts import incident_charts, overview_charts
     from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
-    from engine.incidents.backtest.fleet_history import merge_releases
+    from engine.incidents.backtest.fleet_history import merge_releases, merge_starts
     from engine.incidents.backtest.incidents import find_incidents
+    from engine.incidents.backtest.past_alerts import STARTED
     from engine.incidents.backtest.prometheus_client import download_history
     from engine.incidents.backtest.query_plan import TimeChunk
     from engine.incidents.backtest.report import BacktestReport, headline
@@ -210,6 +211,14 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
 
     until_s = args.until // 1_000 if args.until else int(time.time())
     since_s = args.since // 1_000
+    if since_s > until_s:
+        first, last = (
+            time.strftime("%Y-%m-%d %H:%M", time.localtime(it)) for it in (since_s, until_s)
+        )
+        end = f"--until ({last})" if args.until else f"the current time ({last})"
+        raise CommandError(
+            f"--since ({first}) is after {end}. Choose an earlier --since", exit_code=2
+        )
     if since_s > until_s - MIN_SPAN_S:
         raise CommandError(
             "--since: the period must be at least 30 minutes long. Example: --since 30d",
@@ -236,15 +245,14 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
             f"cannot write the query cache in {cache}: {error.strerror}. Set "
             "XDG_CACHE_HOME to a writable directory"
         ) from None
-    past = asyncio.run(
-        download_history(server, span, args.label, kept, _BacktestProgress("queries"))
-    )
+    progress = _BacktestProgress("queries"), _BacktestProgress("exporters checked")
+    past = asyncio.run(download_history(server, span, args.label, kept, *progress))
     names = ServiceNames(past.services)
     listed, pages = brought.read(names)
     changes = merge_releases(listed, past.releases)
     nearby = read_local_history(args.log, args.also, names, *past.span)
-    alerts, older, starts = _alerts_and_starts(past, kept, names)
-    notes = [*brought.notes, *([f"The {older} oldest alerts were skipped."] if older else [])]
+    alerts, alert_notes, starts = _alerts_and_starts(past, kept, names)
+    notes = [*brought.notes, *alert_notes]
     reached = [
         *_source_coverage("alerts (ALERTS)", (it.from_s for it in alerts)),
         *(_source_coverage("releases", (it.at_s for it in listed)) if args.releases else ()),
@@ -259,15 +267,17 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     pages = [it for it in pages if past.span.from_s <= it.from_s <= past.span.to_s]
     # A process that was already running at the beginning did not restart in this period.
     starts = [it for it in (*starts, *nearby.starts) if it.at_s > past.span.from_s]
+    counted = (it for it in past.workload_events if it.kind == STARTED)
+    starts = merge_starts(starts, counted, past.plan.step_s)
     history = _fleet_history(past, kept, changes, starts)
     noticed, routines = find_incidents(history, _analyze_all(past, history, nearby.lines))
-    found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *starts])
+    found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *history.restarts])
     report = BacktestReport(
-        _basis(server.url, past, span, notes, reached),
+        _basis(server.url, past, span, notes, reached, history),
         tuple(found),
         tuple(unmatched_alerts(found, [*alerts, *pages])),
         tuple(changes),
-        _settings(server, past, kept, found, starts, [*alerts, *pages], args.label),
+        _settings(server, past, kept, found, history.restarts, [*alerts, *pages], args.label),
         overview_charts(history),
         tuple(incident_charts(history, it) for it in noticed if it.is_call),
         tuple(map(tuple, routines)),
@@ -314,12 +324,14 @@ def _analyze_all(
     from engine.cli.parallel import parallel_map
     from engine.incidents.backtest.analysis import BacktestFleet, merge_recurrences
     from engine.incidents.backtest.log_counts import lines_between
+    from engine.incidents.backtest.query_plan import TRANSACTION_AGE
     from engine.incidents.backtest.symptoms import is_judged
 
     rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
     fleet = BacktestFleet(past.services, past.calls, rates)
     # The detector is the slow part. It needs the request metrics only to relate logs to failures.
     signals = [it for it in history.series if lines or not history.serving or not is_judged(it[1])]
+    signals = [it for it in signals if it[1] != TRANSACTION_AGE]
     firsts = range(0, history.steps if signals else 0, SLICE_STEPS)
 
     def job(first: int) -> _BacktestJob:
@@ -331,6 +343,7 @@ def _analyze_all(
 
     progress, found = _BacktestProgress("periods analysed"), list["BacktestIncident"]()
     began_s, total = time.monotonic(), len(firsts)
+    progress.begin(total)
     for done, noticed in enumerate(parallel_map(_analyze_chunk, map(job, firsts)), 1):
         found += noticed
         progress(done, total, (time.monotonic() - began_s) / done * (total - done))
@@ -366,42 +379,60 @@ def _fleet_history(
     """Load the downloaded metrics of the whole period, and add the fleet's events."""
     from engine.incidents.backtest.fleet_history import FleetHistory, join_grids
     from engine.incidents.backtest.proposals import looks_stateful
+    from engine.incidents.backtest.workload_history import SCALED
+
+    def grids() -> Iterator["SampleGrid"]:
+        progress, began_s = _BacktestProgress("periods loaded"), time.monotonic()
+        progress.begin(total := len(stretches))
+        for done, stretch in enumerate(stretches, 1):
+            yield _grid(past, kept, stretch)
+            progress(done, total, (time.monotonic() - began_s) / done * (total - done))
 
     stretches, step_s = past.plan.stretches, past.plan.step_s
     from_s, to_s = stretches[0].from_s, stretches[-1].to_s
     return FleetHistory(
         from_s,
         step_s,
-        join_grids((_grid(past, kept, it) for it in stretches), from_s, to_s, step_s),
+        join_grids(grids(), from_s, to_s, step_s),
         past.calls,
         frozenset(past.entries),
         frozenset((*dict(past.kinds), *filter(looks_stateful, past.services))),
         past.findings,
         tuple(releases),
         tuple(starts),
+        tuple(it for it in past.workload_events if it.kind == SCALED),
     )
 
 
 def _alerts_and_starts(
     past: "DownloadedHistory", kept: "PrometheusResponseCache", names: "ServiceNames"
-) -> tuple[list["PastAlert"], int, list["ChangeEvent"]]:
+) -> tuple[list["PastAlert"], list[str], list["ChangeEvent"]]:
     """Return the past alerts and service starts that the downloaded Prometheus history shows.
 
     Returns:
-        The alerts, the number of oldest alerts that were left out, and the service starts.
+        The alerts, sentences on the alerts that were left out, and the service starts.
     """
-    from engine.incidents.backtest.past_alerts import alerts_of, parse_firings, starts_of
+    from engine.incidents.backtest.past_alerts import (
+        alerts_of,
+        left_out_alerts,
+        parse_firings,
+        starts_of,
+    )
     from engine.incidents.backtest.query_plan import ALERTS
 
     plan, fired, started = past.plan, list["Firing"](), list["PrometheusSeries"]()
+    label_sets = list[dict[str, str]]()
     for asked in plan.beside:
         for stretch in plan.stretches:
             for found in kept.series(asked, stretch, plan.step_s):
                 if asked.metric == ALERTS:
                     fired += parse_firings(found, names, plan.label)
+                    label_sets += (it.metric for it in found)
                 else:
                     started += found
-    return *alerts_of(fired, plan.step_s), starts_of(started, plan.label)
+    alerts, older = alerts_of(fired, plan.step_s)
+    notes = left_out_alerts(label_sets) + [f"The {older} oldest alerts were skipped."] * (older > 0)
+    return alerts, notes, starts_of(started, plan.label)
 
 
 # --- Report ---------------------------------------------------------------------------------------
@@ -413,6 +444,7 @@ def _basis(
     asked: "TimeChunk",
     notes: Sequence[str],
     reached: Sequence["SourceCoverage"],
+    history: "FleetHistory",
 ) -> "BacktestDataBasis":
     from engine.incidents.backtest.report import BacktestDataBasis
 
@@ -438,6 +470,7 @@ def _basis(
         past.span.to_s - asked.from_s
         if past.span.from_s - asked.from_s > RETENTION_TOLERANCE_S
         else 0.0,
+        tuple((history.time_of(first - 1), history.time_of(last)) for first, last in history.gaps),
     )
 
 
@@ -472,6 +505,7 @@ def _settings(
         achieved_slo_permille,
         harmless_restarts,
         limit_of,
+        memory_limits,
         noisy_metrics,
         settings_text,
     )
@@ -499,6 +533,7 @@ def _settings(
         for signal, top in most.items()
         if (bound := limit_of(signal[1], top))
     ]
+    limits += memory_limits(past.findings)
     known = (server.url, server.token_file, past.services, past.calls, permille)
     fleet = SuggestedFleet(
         *known, noisy_metrics(found), harmless_restarts(starts, found, told), limits, server.tenant
@@ -535,6 +570,13 @@ class _BacktestProgress:
 
     def __init__(self, what: str) -> None:
         self._what, self._told = what, 0
+
+    def begin(self, total: int) -> None:
+        """Show that a stage has begun, because its first part may take minutes."""
+        if total:
+            _clear()
+            end = "" if sys.stderr.isatty() else "\n"
+            print(f"0 of {total} {self._what}", end=end, file=sys.stderr, flush=True)
 
     def __call__(self, done: int, total: int, left_s: float) -> None:
         text = f"{done} of {total} {self._what}, about {left_s:.0f} s left"

@@ -162,13 +162,17 @@ def run(args: argparse.Namespace) -> int:
     def tell(looked: "DiscoveryResult") -> None:
         print(*tool_status_lines(looked), sep="\n", file=progress, flush=True)
 
-    found = asyncio.run(discover_services(where, tell))
+    is_new = not (args.file.exists() or args.rights or args.keep)
+    from_metrics = is_new and bool(args.prometheus)
+    configured = _configured_services(args.file)
+    found = asyncio.run(discover_services(where, tell, configured, from_metrics=from_metrics))
     # A settings file written by a backtest may describe a fleet that runs elsewhere.
     is_known = args.file.exists() and not (args.rights or args.keep)
     if not found.services and not is_known:
         raise CommandError(
             "no services were found on this machine. Run this command where your "
-            "services run, or write the settings file by hand (docs/how-to/operations.md)"
+            "services run, name their Prometheus server with --prometheus, or write the "
+            "settings file by hand (docs/how-to/operations.md)"
         )
     if args.rights:
         from engine.config.discovery.permissions import permissions_text
@@ -215,6 +219,21 @@ def run(args: argparse.Namespace) -> int:
     from engine.cli.launch import launch_engine
 
     return launch_engine(args.file, args, again=again)
+
+
+def _configured_services(file: Path) -> "list[DiscoveredService]":
+    """Return the services in the settings ``file``. ``add_to_settings`` reports errors in the file."""
+    from engine.config.loader import read_settings
+    from engine.remediation.orchestrators.discovered import DiscoveredService
+
+    try:
+        manifest = read_settings(file)[1]
+    except (Malformed, OSError):
+        return []
+    return [
+        DiscoveredService(name=it.name, place="", resource={}, aliases=tuple(it.aliases))
+        for it in manifest.service
+    ]
 
 
 def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":

@@ -22,6 +22,8 @@ MAX_SAMPLES = 120
 """Half an hour of samples."""
 MIN_SAMPLES = 8
 """Two minutes of samples. Pools fill faster than that after a deployment."""
+MAX_JUMP_SHARE = 0.75
+"""Growth is not steady if more than this share of it happened at once."""
 FORECAST_MS = 3_600_000
 URGENT_MS = 300_000
 """Idle connections that will reach the limit within this time are closed before they do."""
@@ -146,6 +148,9 @@ def _projected_ms(samples: Sequence[tuple[int, int]], usage: ConnectionUsage) ->
     # A leak raises the minimum in every quarter of the window. A burst or a new pool does not.
     floors = [min(it for _, it in samples[at : at + step]) for at in range(0, len(samples), step)]
     if not all(before < after for before, after in pairwise(floors)) or usage.used < floors[-1]:
+        return 0
+    # Noise can raise the minimum a little before and after a single step.
+    if max(b - a for a, b in pairwise(floors)) > MAX_JUMP_SHARE * (floors[-1] - floors[0]):
         return 0
     per_ms = (floors[-1] - floors[0]) / (samples[-step][0] - samples[0][0])
     return int((usage.limit - usage.used) / per_ms)

@@ -129,7 +129,8 @@ def load_findings(reading: LoadReading) -> Iterator[CheckFinding]:
                 severity=FindingSeverity.CRITICAL if is_severe else FindingSeverity.WARNING,
                 object=CheckedObject("limit", "cpu"),
                 service=it.service,
-                summary=f"{it.service} is throttled at its CPU limit of {it.quota_cores:g} cores in "
+                summary=f"{it.service} is throttled at its CPU limit of {it.quota_cores:g} "
+                f"{'core' if it.quota_cores == 1 else 'cores'} in "
                 f"{it.throttled_periods:.0%} of its scheduling periods.",
                 next_command="systemd-cgtop -b -n 2",
                 value=round(100 * it.throttled_periods),

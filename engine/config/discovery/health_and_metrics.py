@@ -103,19 +103,22 @@ async def query_best_prometheus(
 
 async def query_prometheus_metrics(
     url: str,
-    services: tuple[str, ...],
+    services: tuple[str, ...] | None,
     aliases: Iterable[tuple[str, Iterable[str]]] = (),
     access: PrometheusAccess = _NO_ACCESS,
 ) -> tuple[DiscoveryResult, Metrics]:
     """Read the Prometheus server at ``url`` as live monitoring of ``services`` would.
 
+    If ``services`` is None, take the services from the server's metrics, as the backtest does.
     Return a status message for the user, and the metrics.
     """
     url = url.rstrip("/")
     server = PrometheusConfig(url, **msgspec.structs.asdict(access))
     try:
         async with open_session(server, QUERY_TIMEOUT_S) as session:
-            live = LiveReading(server, ServiceNames(services, aliases))
+            live = LiveReading(
+                server, None if services is None else ServiceNames(services, aliases)
+            )
             reading = await live.current(PrometheusConnection(url, session), time.time())
     except Malformed as error:
         said = str(error) if str(error).startswith(url) else f"{url}: {error}"
@@ -123,9 +126,16 @@ async def query_prometheus_metrics(
     left_out = tuple(map(str, reading.left_out))
     if not reading.services:
         said = f"{url}: no metrics for these services"
+        if services is None:
+            said = f"{url}: no current metric names a service"
+        elif not services:
+            said = (
+                f"{url} responds; to monitor the services in its metrics, use connect --prometheus"
+            )
         return DiscoveryResult("prometheus", False, said), Metrics(url)
+    kinds = tuple(sorted((name, str(kind)) for name, kind in reading.namer.kinds.items()))
     metrics = Metrics(
-        url, reading.sources, reading.label, frozenset(reading.services), access, left_out
+        url, reading.sources, reading.label, frozenset(reading.services), access, left_out, kinds
     )
     said = f"{url}: {name_list(metrics.names)} for {pluralize(len(metrics.services), 'service')}"
     return DiscoveryResult("prometheus", True, said), metrics

@@ -20,3 +20,5 @@ class Metrics(msgspec.Struct, frozen=True):
     access: PrometheusAccess = PrometheusAccess()
     left_out: tuple[str, ...] = ()
     """A sentence for each part of the server's data that is not read."""
+    kinds: tuple[tuple[str, str], ...] = ()
+    """The services that are data stores, each with its kind, such as ``postgres``."""

@@ -53,9 +53,20 @@ class ScanResult(msgspec.Struct, frozen=True):
 
 
 async def discover_services(
-    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions,
+    tell: Callable[[DiscoveryResult], None],
+    configured: Sequence[DiscoveredService] = (),
+    *,
+    from_metrics: bool = False,
 ) -> ScanResult:
-    """Run a discovery scan, and pass each tool's result to the given callback as soon as it arrives."""
+    """Run a discovery scan, and pass each tool's result to the given callback as soon as it arrives.
+
+    Args:
+        where: The tools to query.
+        tell: The callback.
+        configured: The services in the settings, for which metrics are looked up too.
+        from_metrics: Whether to take the services from Prometheus if no orchestrator has any.
+    """
     services = await list_services(where, tell)
     services, seen = await _sample_connections(await with_listeners(services))
     known, metrics = infer_calls(services, seen), Metrics(where.prometheus)
@@ -64,14 +75,31 @@ async def discover_services(
         services, known, metrics_addresses() if asks else ()
     )
     if asks:
-        told, metrics = await _discover_metrics(where, services, watchers)
+        found = {internal_name(it.name) for it in services}
+        wanted = (*services, *(it for it in configured if internal_name(it.name) not in found))
+        told, metrics = await _discover_metrics(where, wanted, watchers, from_metrics=from_metrics)
         for looked in told:
             tell(looked)
     from engine.config.discovery.http_endpoints import choose_probe
 
     promise = await choose_probe(services, known, pages, watchers.keys())
     services = await asyncio.to_thread(with_undo, await _with_open_ports(services))
+    if from_metrics and not services and not configured:
+        services = _services_in(metrics)
     return ScanResult(services, known, metrics, promise)
+
+
+def _services_in(metrics: Metrics) -> tuple[DiscoveredService, ...]:
+    """Return the services that only a Prometheus server knows. They can be monitored, but not fixed."""
+    kinds = dict(metrics.kinds)
+    # Names such as "Payments" and "payments" are the same service.
+    names = {internal_name(it): it for it in sorted(metrics.services)}.values()
+    return tuple(
+        DiscoveredService(
+            name=it, place="prometheus", resource={}, state="unknown", program=kinds.get(it, it)
+        )
+        for it in names
+    )
 
 
 async def list_services(
@@ -149,17 +177,24 @@ async def _discover_metrics(
     where: DiscoveryOptions,
     services: tuple[DiscoveredService, ...],
     watchers: Mapping[str, "MonitoringTool"],
+    *,
+    from_metrics: bool = False,
 ) -> tuple[list[DiscoveryResult], Metrics]:
     """Return status messages, and the metrics of the Prometheus server that covers most services."""
-    from engine.config.discovery.health_and_metrics import query_best_prometheus
+    from engine.config.discovery.health_and_metrics import (
+        query_best_prometheus,
+        query_prometheus_metrics,
+    )
     from engine.config.discovery.monitoring_tools import MonitoringTool
 
     others = [url for url, kind in watchers.items() if kind is MonitoringTool.PROMETHEUS]
     usual, access = where.prometheus, where.prometheus_access
     is_chosen = usual != PROMETHEUS or access != PrometheusAccess()
-    looked, metrics = await query_best_prometheus(
-        [usual] if is_chosen else [*others, usual], services, access
-    )
+    if from_metrics and not services:
+        looked, metrics = await query_prometheus_metrics(usual, None, (), access)
+    else:
+        urls = [usual] if is_chosen else [*others, usual]
+        looked, metrics = await query_best_prometheus(urls, services, access)
     omitted = [
         DiscoveryResult("prometheus", False, one_line(f"not read. {it}")) for it in metrics.left_out
     ]

@@ -100,6 +100,8 @@ class BacktestIncident(msgspec.Struct, frozen=True):
     """The number of failed requests, beyond the usual ones, at the affected service nearest to users."""
     restart_evidence: str = ""
     """Why a restart of the top suspect would help. Empty if nothing shows that it would."""
+    restart_objection: str = ""
+    """Why a restart of the top suspect is impossible or would not help, if that is known."""
 
 
 class _PendingIncident:

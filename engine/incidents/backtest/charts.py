@@ -54,13 +54,14 @@ def overview_charts(history: FleetHistory) -> tuple[Chart, ...]:
         timed += np.where(np.isfinite(spent), served, 0.0)
     requests[~is_known], timed[timed <= 0] = np.nan, np.nan
     share = errors / np.where(requests > 0, requests, np.nan)
+    requests = history.without_gaps(requests)
     span = (history.from_s, history.time_of(history.steps - 1))
     return tuple(
         Chart(title, unit, *span, (ChartLine("", _reduce(samples.astype(np.float32), extreme)),))
         for metric, title, unit, samples, extreme in (
             (ERRORS, "Error rate of all services", "share", share, np.fmax),
             (LATENCY, "Mean latency", "seconds", seconds / timed, np.fmax),
-            (REQUESTS, "Requests", "/s", requests, np.fmin),
+            (REQUESTS, "Requests", "/s", requests, np.minimum),  # A gap interrupts the line.
         )
         if any((it, metric) in history.series for it in history.serving)
     )
@@ -115,7 +116,7 @@ def _series(
         elif name in (LATENCY, CLIENT_LATENCY):
             yield label, "Mean latency", "seconds", samples
         elif metric in FAILURES_OF.values():
-            yield service, "Requests", "/s", samples
+            yield service, "Requests", "/s", history.without_gaps(samples)
         elif metric in RESOURCES:
             title, unit = RESOURCES[metric]
             yield service, title[0].upper() + title[1:], unit, samples

@@ -35,16 +35,25 @@ class ComparedIncident(NamedTuple):
     """The alerts for the top suspect that began well before the incident and were still firing."""
 
     @property
+    def first_alert(self) -> PastAlert | None:
+        """The first real alert or page for the incident, which may be an earlier warning.
+
+        An earlier warning that names no service does not by itself show that the incident was noticed.
+        """
+        known = (*self.told, *(it for it in self.warned if it.service or self.told))
+        return min(known, key=lambda it: it.from_s, default=None)
+
+    @property
     def ahead_s(self) -> float | None:
         """Seconds by which the swarm would have paged before the first real alert; negative if later."""
-        if not self.told or not self.noticed.is_call:
+        if self.first_alert is None or not self.noticed.is_call:
             return None
-        return self.told[0].from_s - self.noticed.at_s
+        return self.first_alert.from_s - self.noticed.at_s
 
     @property
     def is_lone(self) -> bool:
         """Whether only the backtest noticed the incident: no alert, page, restart or release matches."""
-        return not self.told and not self.done
+        return not self.first_alert and not self.done
 
 
 class UnmatchedAlert(NamedTuple):

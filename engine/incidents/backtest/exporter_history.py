@@ -7,8 +7,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from engine.checks.model import CheckFinding, FindingSeverity
+from engine.incidents.backtest.fleet_history import release_event
+from engine.incidents.backtest.past_alerts import STARTED
 from engine.incidents.backtest.query_plan import TimeChunk
 from engine.incidents.backtest.responses import PrometheusSeries
+from engine.incidents.backtest.workload_history import SCALED
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.answers import Sample, number
 from engine.telemetry.promql.exporters.base import ExporterChecks
@@ -55,8 +58,21 @@ def past_releases(
     """Yield the releases in the results of the release query, oldest first."""
     for at_s, samples in _steps(answers):
         for it in releases_in(samples, namer):
-            summary = f"The release changed from {it.old} to {it.new}"
-            yield ChangeEvent(at_s, "deploy", it.new, it.service, summary)
+            yield release_event(at_s, it.service, it.old, it.new)
+
+
+def past_workload_events(
+    answers: Iterable[Sequence[PrometheusSeries]], namer: ServiceNamer, step_s: int
+) -> Iterator[ChangeEvent]:
+    """Yield the restarts and scale-outs in the results of ``workload_events_query``, oldest first.
+
+    A sample shows what happened in the step before it.
+    """
+    for at_s, samples in _steps(answers):
+        for row, _ in samples:
+            kind = SCALED if row.get("signal") == SCALED else STARTED
+            if namer.is_monitored(service := namer.workload(row)):
+                yield ChangeEvent(at_s - step_s, kind, "", service)
 
 
 def _dated(finding: CheckFinding, at_s: int, span: TimeChunk) -> CheckFinding:

@@ -1,5 +1,6 @@
 """The metrics, call graph and events of a fleet over a backtest's whole period. No I/O."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -11,7 +12,20 @@ from engine.incidents.backtest.responses import SampleGrid
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import CLIENT_ERRORS, ERRORS, REQUESTS, PastFinding
 
-__all__ = ["CALLEE_MARK", "FAILURES_OF", "FleetHistory", "Samples", "join_grids", "merge_releases"]
+__all__ = [
+    "CALLEE_MARK",
+    "FAILURES_OF",
+    "NODE_LOST",
+    "ROLLOUT_S",
+    "FleetHistory",
+    "Samples",
+    "is_rollback",
+    "join_grids",
+    "merge_releases",
+    "merge_starts",
+    "previous_release",
+    "release_event",
+]
 
 Samples = NDArray[np.float32]
 """One value for each step of the period. Missing samples are NaN."""
@@ -25,6 +39,50 @@ FAILURES_OF = {
 """The name of each failure rate, and of the request rate that it is a part of."""
 SAME_RELEASE_S = 900.0
 """Two sources that report a release of one service within this time report the same release."""
+ROLLOUT_S = 420.0
+"""The time that new processes need to start and to warm up."""
+NODE_LOST = "node.lost"
+"""The check of a finding about a lost node. The finding's ``affected`` are the node's services."""
+GAP_SHARE, GAP_EDGE_STEPS = 0.2, 2
+"""In a gap, at most this share of the usual series have samples. Rates near a gap are incomplete."""
+SAME_START_STEPS = 3
+"""A restart counter can rise this many steps before or after the start time of the new process."""
+_CHANGED = re.compile(r"The release changed from (\S+) to ")
+
+
+def release_event(at_s: float, service: str, old: str, new: str) -> ChangeEvent:
+    """Return the event for a change of a service's image tag or version."""
+    return ChangeEvent(at_s, "deploy", new, service, f"The release changed from {old} to {new}")
+
+
+def previous_release(release: ChangeEvent, releases: Iterable[ChangeEvent]) -> str:
+    """Return the version that ``release`` replaced, or an empty string if that is unknown."""
+    if named := _CHANGED.match(release.summary):
+        return named[1]
+    earlier = [it for it in releases if it.service == release.service and it.at_s < release.at_s]
+    earlier = [it for it in earlier if it.ref != release.ref]
+    return max(earlier, key=lambda it: it.at_s).ref if earlier else ""
+
+
+def is_rollback(release: ChangeEvent, releases: Sequence[ChangeEvent]) -> bool:
+    """Check whether ``release`` restores the version that the preceding release replaced."""
+    earlier = [it for it in releases if it.service == release.service and it.at_s < release.at_s]
+    last = max(earlier, key=lambda it: it.at_s, default=None)
+    return last is not None and release.ref == previous_release(last, releases) != ""
+
+
+def merge_starts(
+    starts: Sequence[ChangeEvent], counted: Iterable[ChangeEvent], step_s: float
+) -> list[ChangeEvent]:
+    """Add the restarts that only a restart counter shows to the process starts, and sort them by time."""
+    known = {(it.service, round(it.at_s / step_s)) for it in starts}
+    near = range(-SAME_START_STEPS, SAME_START_STEPS + 1)
+    new = (
+        it
+        for it in counted
+        if known.isdisjoint((it.service, round(it.at_s / step_s) + by) for by in near)
+    )
+    return sorted((*starts, *new), key=lambda it: it.at_s)
 
 
 def merge_releases(listed: Sequence[ChangeEvent], seen: Iterable[ChangeEvent]) -> list[ChangeEvent]:
@@ -72,6 +130,8 @@ class FleetHistory:
     releases: tuple[ChangeEvent, ...] = ()
     starts: tuple[ChangeEvent, ...] = ()
     """The process starts, including those that belong to a release."""
+    scale_outs: tuple[ChangeEvent, ...] = ()
+    """The increases of a service's desired replicas."""
     _reachable: dict[str, frozenset[str]] = field(default_factory=dict, repr=False)
 
     @cached_property
@@ -93,6 +153,51 @@ class FleetHistory:
             if caller != callee:
                 found.setdefault(caller, set()).add(callee)
         return {caller: frozenset(called) for caller, called in found.items()}
+
+    @cached_property
+    def restarts(self) -> tuple[ChangeEvent, ...]:
+        """The process starts that no release, scale-out or rescheduling from a lost node explains."""
+        periods = dict[str, list[tuple[float, float]]]()
+        for it in (*self.releases, *self.scale_outs):
+            periods.setdefault(it.service, []).append((it.at_s - ROLLOUT_S, it.at_s + ROLLOUT_S))
+        for past in self.findings:
+            for service in past.finding.affected if past.finding.check == NODE_LOST else ():
+                periods.setdefault(service, []).append((past.from_s, past.to_s + ROLLOUT_S))
+        return tuple(
+            it
+            for it in self.starts
+            if not any(
+                first_s <= it.at_s <= last_s for first_s, last_s in periods.get(it.service, ())
+            )
+        )
+
+    @cached_property
+    def gaps(self) -> tuple[tuple[int, int], ...]:
+        """The first and the last step of each period in which almost no service has samples."""
+        counts = np.zeros(self.steps)
+        for signal in [(it, REQUESTS) for it in self.serving] or self.series:
+            counts += np.isfinite(self.series[signal])
+        if not counts.any():
+            return ()
+        is_gap = counts <= GAP_SHARE * np.median(counts[counts > 0])
+        edges = np.flatnonzero(np.diff(np.concatenate(([0], is_gap, [0]))))
+        found = zip(map(int, edges[::2]), map(int, edges[1::2] - 1), strict=True)
+        return tuple((first, last) for first, last in found if 0 < first < last)
+
+    def without_gaps(self, samples: Samples) -> Samples:
+        """Return a copy of a series in which the samples in and next to the gaps are missing."""
+        kept = samples.copy()
+        for first, last in self.gaps:
+            kept[max(0, first - GAP_EDGE_STEPS) : last + GAP_EDGE_STEPS + 1] = np.nan
+        return kept
+
+    def is_service(self, name: str) -> bool:
+        """Check whether ``name`` is a monitored service, and not a machine or an external host."""
+        return (
+            name in self.stores
+            or any(name == it for it, _ in self.series)
+            or any(name == it.finding.service for it in self.findings)
+        )
 
     def edges(self) -> Iterator[tuple[str, str, str]]:
         """Yield the caller, the metric and the callee of each client-side series."""

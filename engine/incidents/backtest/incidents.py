@@ -20,30 +20,42 @@ from engine.incidents.backtest.analysis import (
     BacktestIncident,
     merge_recurrences,
 )
-from engine.incidents.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, FleetHistory
+from engine.incidents.backtest.explanations import explain_failure
+from engine.incidents.backtest.fleet_history import (
+    CALLEE_MARK,
+    FAILURES_OF,
+    NODE_LOST,
+    ROLLOUT_S,
+    FleetHistory,
+)
 from engine.incidents.backtest.suspects import (
     DIRECT_EVIDENCE,
     MIN_POINTS,
     OUTAGE_CHECKS,
     RELEASE_POINTS,
+    RESOURCES,
     SuspectRanking,
     rank_suspects,
     restarts_of,
     subject_of,
 )
 from engine.incidents.backtest.symptoms import (
-    ROLLOUT_S,
+    DAY_S,
     Symptom,
     SymptomKind,
+    find_routines,
     find_symptoms,
     split_routine,
+    typical,
 )
 from engine.incidents.backtest.wording import (
     as_sentence,
     describe_symptom,
     format_duration,
+    format_value,
     join_names,
 )
+from engine.remediation.orchestrators.discovered import pluralize
 
 __all__ = ["FoundIncidents", "find_incidents"]
 
@@ -107,7 +119,10 @@ def find_incidents(history: FleetHistory, anomalies: Sequence[BacktestIncident])
     # Without request counts, the anomaly detector is the only judge of harm.
     rest = [replace(it, is_call=it.is_call and not history.serving) for it in anomalies]
     rest += _minor_issues(history, symptoms)
-    known = [(it.since_s, it.until_s, {*it.services}) for it in pages]
+    known = [
+        (it.since_s, it.until_s, {*it.services, *(by.service for by in it.suspects[:1])})
+        for it in pages
+    ]
     known += [(it.since_s, it.until_s, {it.service}) for routine in routines for it in routine]
     own = [
         it
@@ -118,8 +133,32 @@ def find_incidents(history: FleetHistory, anomalies: Sequence[BacktestIncident])
             for since_s, until_s, services in known
         )
     ]
-    found = [*pages, *merge_recurrences(own, history.step_s)]
-    return FoundIncidents(sorted(found, key=lambda it: it.at_s), routines)
+    measured = [(it, _measured(history, it)) for it in merge_recurrences(own, history.step_s)]
+    minor_routines = find_routines([by for it, by in measured if not it.is_call])
+    scheduled = {it for routine in minor_routines for it in routine}
+    pages += (
+        replace(it, summary=as_sentence(by.text)) for it, by in measured if by not in scheduled
+    )
+    return FoundIncidents(sorted(pages, key=lambda it: it.at_s), [*routines, *minor_routines])
+
+
+def _measured(history: FleetHistory, it: BacktestIncident) -> Symptom:
+    """Return the size and the description of a minor issue or of an anomaly."""
+    value, usual, text = 0.0, 0.0, f"{it.signal} of {it.service} left its normal range"
+    if (samples := history.series.get((it.service, it.signal))) is not None:
+        before = typical(history.between(samples, it.since_s - DAY_S, it.since_s - history.step_s))
+        during = history.between(samples, it.since_s, it.until_s)
+        if math.isfinite(before) and np.isfinite(during).any():
+            value, usual = float(during[np.nanargmax(np.abs(during - before))]), before
+            unit = next((by for by in ("bytes", "seconds") if it.signal.endswith(f"_{by}")), "")
+            name, unit = RESOURCES.get(it.signal, ("", unit))
+            text = (
+                f"{f'the {name}' if name else it.signal} of {it.service} "
+                f"{'fell to' if value < usual else 'reached'} {format_value(value, unit)} "
+                f"(usually {format_value(usual, unit)})"
+            )
+    times, text = (it.since_s, it.until_s, None), it.summary.removesuffix(".") or text
+    return Symptom(SymptomKind.FINDING, it.service, it.signal, *times, value, usual, text)
 
 
 def _of_findings(history: FleetHistory) -> Iterator[Symptom]:
@@ -179,6 +218,9 @@ def _minor_issues(history: FleetHistory, symptoms: Sequence[Symptom]) -> Iterato
                 summary=as_sentence(describe_symptom(it)),
             )
     for past in history.findings:
+        is_brief = past.to_s - past.from_s < MIN_DETECTABLE_STEPS * history.step_s
+        if past.finding.check == NODE_LOST and is_brief:
+            continue
         subject = subject_of(past, history)
         yield BacktestIncident(
             *(past.from_s, past.from_s, past.to_s, subject, past.finding.check),
@@ -274,12 +316,19 @@ def _incident(history: FleetHistory, group: _Group) -> BacktestIncident:
         release.points >= RELEASE_POINTS
         or not any(it.kind is EvidenceKind.EVENTS for it in ranking.clues)
     )
+    checks = tuple(it.ref for it in ranking.clues if it.kind is EvidenceKind.EVENTS)
+    reasons = explain_failure(history, group.suspect, group.since_s, group.until_s, checks)
+    explained = [
+        replace(it, evidence=(*it.evidence[:1], *reasons, *it.evidence[1:]))
+        for it in ranking.suspects[:1]
+    ]
+    objection = _restart_objection(history, group)
     return BacktestIncident(
         *(group.page_s, group.since_s, group.until_s, first.service, first.metric),
-        suspects=ranking.suspects,
+        suspects=(*explained, *ranking.suspects[1:]),
         change=release.ref if release and is_blamed else "",
         services=tuple(sorted({it.service for it in group.symptoms})),
-        summary=_summary(ordered[0], group),
+        summary=_summary(ordered, group, reasons),
         symptoms=tuple(describe_symptom(it) for it in distinct[:MAX_SYMPTOMS] if it.page_s),
         signals=tuple(
             (it.service, it.metric)
@@ -287,24 +336,36 @@ def _incident(history: FleetHistory, group: _Group) -> BacktestIncident:
             if it.page_s or (it.callee and it.callee == group.suspect not in history.serving)
         ),
         victims=ranking.victims,
-        checks=tuple(it.ref for it in ranking.clues if it.kind is EvidenceKind.EVENTS),
+        checks=checks,
         resources=tuple(it.ref for it in ranking.clues if it.kind is EvidenceKind.RESOURCE),
         failed_requests=_failed_requests(history, ordered[0], group),
-        restart_evidence=_restart_evidence(history, group),
+        restart_evidence="" if objection else _restart_evidence(history, group),
+        restart_objection=objection,
     )
 
 
-def _summary(lead: Symptom, group: _Group) -> str:
-    """Return one sentence on what users saw and on what broke."""
-    harm, clues = describe_symptom(lead), group.ranking.clues
+def _summary(symptoms: Sequence[Symptom], group: _Group, reasons: Sequence[str]) -> str:
+    """Return one sentence on what users saw and on what broke. The first symptom is nearest to users."""
+    lead, clues = symptoms[0], group.ranking.clues
+    alike = (it for it in symptoms if it.kind is lead.kind and it.page_s and not it.callee)
+    own = next((it for it in alike if it.service == group.suspect), lead)
+    harm = describe_symptom(lead)
+    said = {harm}
+    if own.service != lead.service and lead.kind in (SymptomKind.ERRORS, SymptomKind.LATENCY):
+        harm = describe_symptom(own)
+        said.add(harm)
+        if lead.kind is SymptomKind.ERRORS:
+            harm += f", and {format_value(lead.value, 'share')} of those to {lead.service}"
+        else:
+            harm += f", and those to {lead.service} {format_value(lead.value, 'seconds')}"
     direct = next((it for it in clues if it.kind in DIRECT_EVIDENCE), None)
     if direct is not None and lead.kind is SymptomKind.FINDING:
-        return as_sentence(direct.text)
+        return as_sentence("; ".join((direct.text, *reasons)))
     if direct is not None:
         cause = _OPENING.sub(lambda it: (it[1] or "").lower(), direct.text)
     elif clues:
-        cause = next((it.text for it in clues if it.text != harm), "")
-        cause = cause or "no dependency with metrics deviated"
+        cause = next((it.text for it in clues if it.text not in said), "")
+        cause = cause or ("" if reasons else "no dependency with metrics deviated")
     elif lead.kind is SymptomKind.TRAFFIC:
         cause = "no service shows why, so look in front of it (DNS, CDN, load balancer, callers)"
     else:
@@ -312,7 +373,7 @@ def _summary(lead: Symptom, group: _Group) -> str:
         cause = "no evidence singles out a cause"
         if len(roots) > 1:
             cause = f"{join_names(sorted(roots))} deviated together, and {cause}"
-    return as_sentence(f"{harm}; {cause}")
+    return as_sentence("; ".join(filter(None, (harm, *reasons, cause))))
 
 
 def _failed_requests(history: FleetHistory, lead: Symptom, group: _Group) -> int:
@@ -326,12 +387,24 @@ def _failed_requests(history: FleetHistory, lead: Symptom, group: _Group) -> int
     return max(0, round(float(np.nansum(errors - lead.usual * requests)) * history.step_s))
 
 
+def _restart_objection(history: FleetHistory, group: _Group) -> str:
+    """Return why a restart of the top suspect is impossible or would not help, or nothing."""
+    name = group.suspect
+    if any(it.ref == NODE_LOST for it in group.ranking.clues):
+        return f"the agents cannot repair or replace the node {name}"
+    if name and not history.is_service(name):
+        return f"{name} is not one of the monitored services, so the agents cannot act on it"
+    restarts = restarts_of(history, name, group.since_s - ROLLOUT_S, group.until_s + history.step_s)
+    if any(it < group.until_s - ROLLOUT_S or it <= group.page_s for it in restarts):
+        times = pluralize(len(restarts), "time")
+        return f"{name} restarted {times}, and the failure began with a restart or outlasted one"
+    return ""
+
+
 def _restart_evidence(history: FleetHistory, group: _Group) -> str:
     """Return the evidence that a restart of the top suspect would help, or nothing."""
     service, clues = group.suspect, group.ranking.clues
     restarts = restarts_of(history, service, group.since_s - ROLLOUT_S, group.until_s + ONSET_S)
-    if any(it < group.until_s - ROLLOUT_S or it <= group.page_s for it in restarts):
-        return ""  # The failure began with a restart, or outlasted one.
     has_ended = group.until_s < history.time_of(history.steps - 1)
     if restarts and has_ended and restarts[0] <= group.until_s + history.step_s:
         after = format_duration(max(history.step_s, group.until_s - restarts[0]))

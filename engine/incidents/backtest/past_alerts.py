@@ -4,18 +4,30 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from engine.incidents.backtest.query_plan import OBJECTION
 from engine.incidents.backtest.responses import PrometheusSeries
 from engine.telemetry.context import ChangeEvent
-from engine.telemetry.promql.labels import SERVICE
+from engine.telemetry.promql.labels import ENVIRONMENT, NAMESPACE, SERVICE
+from engine.telemetry.promql.naming import first_value
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["STARTED", "Firing", "PastAlert", "alerts_of", "parse_firings", "starts_of"]
+__all__ = [
+    "STARTED",
+    "Firing",
+    "PastAlert",
+    "alerts_of",
+    "left_out_alerts",
+    "parse_firings",
+    "starts_of",
+]
 
 IGNORED_SEVERITIES = frozenset({"info", "none", "debug"})
 """Severities of alerts that do not indicate a failure, such as a dead man's switch."""
 MAX_FLAP_GAP_S = 600.0
 """An alert has ended after a gap longer than this. A shorter gap counts as flapping."""
 MAX_ALERTS = 20_000
+MAX_LEFT_OUT_NAMES = 30
+"""Maximum number of alerts that are named for each reason to leave them out."""
 
 
 STARTED = "start"
@@ -45,19 +57,40 @@ class Firing(NamedTuple):
 def parse_firings(
     found: Iterable[PrometheusSeries], names: ServiceNames, label: str
 ) -> list[Firing]:
-    """Return the firing alerts in a query response, except informational ones."""
+    """Return the firing alerts in a query response, except those that ``left_out_alerts`` lists."""
     fired = []
     for series in found:
         labels = series.metric
-        if (
-            labels.get("severity", "").lower() in IGNORED_SEVERITIES
-            or labels.get("alertname") == "Watchdog"
-        ):
+        if _reason_to_leave_out(labels):
             continue
         service = _service(labels, names, label)
         times = tuple(at_s for at_s, _ in series.values)
         fired.append(Firing(labels.get("alertname", "an alert"), service, times))
     return fired
+
+
+def _reason_to_leave_out(labels: Mapping[str, str]) -> str:
+    if labels.get("alertname") == "Watchdog":
+        return "this alert always fires, to show that alerting works"
+    if why := labels.get(OBJECTION):
+        places = filter(None, (first_value(labels, it) for it in (ENVIRONMENT, NAMESPACE)))
+        return f"{why} ({', '.join(places)})"
+    severity = labels.get("severity", "").lower()
+    return f"the severity {severity} indicates no failure" * (severity in IGNORED_SEVERITIES)
+
+
+def left_out_alerts(label_sets: Iterable[Mapping[str, str]]) -> list[str]:
+    """Return one sentence for each reason why alerts are not compared, with the alerts' names."""
+    names = defaultdict[str, set[str]](set)
+    for labels in label_sets:
+        if reason := _reason_to_leave_out(labels):
+            names[reason].add(labels.get("alertname", "without a name"))
+    sentences = []
+    for reason, found in sorted(names.items()):
+        more = len(found) - MAX_LEFT_OUT_NAMES
+        shown = ", ".join(sorted(found)[:MAX_LEFT_OUT_NAMES]) + f" and {more} more" * (more > 0)
+        sentences.append(f"The {'alerts' if len(found) > 1 else 'alert'} {shown}: {reason}.")
+    return sentences
 
 
 def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:

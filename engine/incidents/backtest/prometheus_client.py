@@ -7,6 +7,7 @@ large is split in half. One that still fails is skipped and reported.
 import asyncio
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 import aiohttp
@@ -14,7 +15,11 @@ import aiohttp
 from engine.core.codec import Malformed
 from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.incidents.backtest import query_plan as questions
-from engine.incidents.backtest.exporter_history import past_findings, past_releases
+from engine.incidents.backtest.exporter_history import (
+    past_findings,
+    past_releases,
+    past_workload_events,
+)
 from engine.incidents.backtest.query_plan import BacktestQuery, QueryPlan, TimeChunk, split_in_half
 from engine.incidents.backtest.response_cache import (
     IN_HALVES,
@@ -26,6 +31,7 @@ from engine.incidents.backtest.responses import (
     PrometheusSeries,
     series_in,
 )
+from engine.incidents.backtest.workload_history import LostNodeChecks, workload_events_query
 from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.context import ChangeEvent
@@ -56,6 +62,12 @@ WAITS_S = (2.0, 10.0, 30.0)
 MAX_RETRY_WAIT_S = 60.0
 INSPECTIONS = 4
 """The labels are inspected at this many times of the period, because services and pods come and go."""
+NEWER_DATA_S = 30 * 86_400
+"""If a period has no samples, this much of the most recent time is searched for newer ones."""
+_PATH_HINT = (
+    "check the URL's path, which must end before /api/v1: Prometheus usually has none, Mimir has "
+    "/prometheus, and a VictoriaMetrics cluster has /select/0/prometheus"
+)
 _LOGIN_HINT = "the server may require a login or https; pass a token with --token-file, or a password with --token-file and --username"
 
 
@@ -80,6 +92,8 @@ class DownloadedHistory(NamedTuple):
     """The services that receive users' requests from an ingress controller, if there is one."""
     kinds: tuple[tuple[str, str], ...] = ()
     """The services that are data stores, each with its kind: ``postgres``, ``mysql`` or ``redis``."""
+    workload_events: tuple[ChangeEvent, ...] = ()
+    """The container restarts and the scale-outs that kube-state-metrics shows, oldest first."""
 
 
 DownloadProgressCallback = Callable[[int, int, float], None]
@@ -198,8 +212,11 @@ async def download_history(
     label: str,
     kept: PrometheusResponseCache,
     told: DownloadProgressCallback,
+    checked: DownloadProgressCallback = lambda *_: None,
 ) -> DownloadedHistory:
     """Download the metrics of a time range from Prometheus into the given cache, and return a summary.
+
+    ``told`` receives the progress of the queries, and ``checked`` that of the exporters' checks.
 
     Raises:
         Malformed: The server is unusable or has no data in that time range.
@@ -208,13 +225,16 @@ async def download_history(
     async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
         asking = _RateLimitedClient(server, session)
         inventory = await _list_metrics(asking, server.url, span)
-        span, sample_s = await _available_range(asking, telling_metrics(inventory.names), span)
+        span, sample_s = await _available_range(
+            asking, server.url, telling_metrics(inventory.names), span
+        )
         length_s = span.to_s - span.from_s
         times_s = {span.to_s - it * length_s // INSPECTIONS for it in range(INSPECTIONS)}
         reading = await read_server(asking, inventory, ServiceNamer(label=label), sorted(times_s))
         _require_services(reading, label)
         plan = questions.plan_backtest(reading, span, sample_s)
         exporters = [kind(reading.fleet) for kind in reading.exporters]
+        exporters.append(LostNodeChecks(reading.fleet))
         of_checks = [
             BacktestQuery(it.name, reading.with_window(promql, it.anchors, plan.step_s))
             for it in exporters
@@ -222,18 +242,19 @@ async def download_history(
         ]
         promql = reading.with_window(reading.release_query, (), plan.step_s)
         of_releases = [BacktestQuery("image tags", promql)] if promql else []
-        unanswered = await _fetch(asking, plan, (*of_checks, *of_releases), kept, told)
+        promql = reading.with_window(workload_events_query(reading.fleet), (), plan.step_s)
+        of_events = [BacktestQuery("container restarts", promql)] if promql else []
+        unanswered = await _fetch(asking, plan, (*of_checks, *of_releases, *of_events), kept, told)
         calls = await _call_graph(asking, reading, span.to_s, unanswered)
 
     def answers(asked: BacktestQuery) -> Iterator[list[PrometheusSeries]]:
         return (it for chunk in plan.stretches for it in kept.series(asked, chunk, plan.step_s))
 
     by_name = {it.name: it for it in exporters}
-    findings = [
-        found
-        for it in of_checks
-        for found in past_findings(by_name[it.metric], answers(it), span, plan.step_s)
-    ]
+    findings, began_s = list[PastFinding](), time.monotonic()
+    for done, it in enumerate(of_checks, 1):
+        findings += past_findings(by_name[it.metric], answers(it), span, plan.step_s)
+        checked(done, len(of_checks), (time.monotonic() - began_s) / done * (len(of_checks) - done))
     left_out = list(reading.left_out)
     if asking.partial_reason:
         why = f"the server's answers were partial ({asking.partial_reason}), so incidents may be missing"
@@ -247,6 +268,11 @@ async def download_history(
         left_out=tuple(left_out),
         entries=reading.entries,
         kinds=tuple(sorted(reading.namer.kinds.items())),
+        workload_events=tuple(
+            found
+            for it in of_events
+            for found in past_workload_events(answers(it), reading.namer, plan.step_s)
+        ),
     )
 
 
@@ -255,18 +281,28 @@ async def _list_metrics(asking: _RateLimitedClient, url: str, span: TimeChunk) -
         inventory = await list_metrics(asking, *span)
     except NotPrometheusError:
         raise Malformed(f"{url} did not return a Prometheus response: {_LOGIN_HINT}") from None
+    except QueryRejectedError as error:
+        raise Malformed(f"cannot list the metrics of {error}; {_PATH_HINT}") from None
     if not inventory.names:
-        why = asking.partial_reason and f"its answer was partial ({asking.partial_reason})"
-        raise Malformed(
-            f"{url} has no samples in the requested time range; "
-            f"{why or 'look further back with --since 90d'}"
-        )
+        raise await _no_samples_error(asking, url, span)
     if not telling_metrics(inventory.names):
         raise Malformed(
             f"{url} has only metrics of language runtimes and of the "
             "monitoring stack; use the server that scrapes your services"
         )
     return inventory
+
+
+async def _no_samples_error(asking: _RateLimitedClient, url: str, span: TimeChunk) -> Malformed:
+    """Return the error for a period without samples, with the direction in which to look."""
+    now_s, fix = int(datetime.now(UTC).timestamp()), "look further back with an earlier --since"
+    if asking.partial_reason:
+        fix = f"its answer was partial ({asking.partial_reason})"
+    elif now_s - span.to_s > 3_600:
+        newer = await list_metrics(asking, max(span.to_s, now_s - NEWER_DATA_S), now_s)
+        fix = "it has newer samples, so choose a later --until or omit it" if newer.names else fix
+    first, last = (f"{datetime.fromtimestamp(it, UTC):%Y-%m-%d %H:%M} UTC" for it in span)
+    return Malformed(f"{url} has no samples from {first} to {last}; {fix}")
 
 
 def _require_services(reading: ServerReading, label: str) -> None:
@@ -298,7 +334,7 @@ async def _call_graph(
 
 
 async def _available_range(
-    asking: _RateLimitedClient, names: list[str], span: TimeChunk
+    asking: _RateLimitedClient, url: str, names: list[str], span: TimeChunk
 ) -> tuple[TimeChunk, float]:
     """Return the time range that has samples, and the scrape interval in seconds."""
     step_s = max(3_600, (span.to_s - span.from_s) // questions.MAX_POINTS_PER_SERIES)
@@ -308,9 +344,7 @@ async def _available_range(
         asking, questions.sample_count_query(names), TimeChunk(from_s, span.to_s), step_s
     )
     if not hours:
-        raise Malformed(
-            "there are no samples in the requested time range; look further back with --since 90d"
-        )
+        raise await _no_samples_error(asking, url, span)
     counts = sorted(float(text) for _, text in hours)
     first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
     # VictoriaMetrics and query frontends move the steps to multiples of their length.

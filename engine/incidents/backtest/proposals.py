@@ -11,6 +11,7 @@ from engine.analysis.diagnosis.evidence import EvidenceKind
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import RiskLevel
 from engine.incidents.backtest.analysis import BacktestIncident
+from engine.incidents.backtest.fleet_history import previous_release
 from engine.remediation.orchestrators.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 
@@ -72,18 +73,18 @@ def propose_fix(
     best = next(iter(noticed.suspects), None)
     if best is None or best.percent < MIN_SUSPECT_PERCENT:
         return BacktestProposal("", "nothing", "no cause was found")
-    is_released = any(
-        it.ref == noticed.change and it.service in ("", best.service) for it in changes
-    )
-    if is_released and FAILURE_EVIDENCE & set(best.grounds):
-        return _with_risk(
-            ROLL_BACK, best.service, f"roll back {best.service} from {noticed.change}"
-        )
+    released = [
+        it for it in changes if it.ref == noticed.change and it.service in ("", best.service)
+    ]
+    if released and FAILURE_EVIDENCE & set(best.grounds):
+        release = min(released, key=lambda it: abs(it.at_s - noticed.since_s))
+        target = previous_release(release, changes) or "the previous release"
+        words = f"roll back {best.service} from {noticed.change} to {target}"
+        return _with_risk(ROLL_BACK, best.service, words)
     if noticed.restart_evidence:
         return _with_risk(RESTART, best.service, f"restart {best.service}")
-    return BacktestProposal(
-        "", "nothing", f"nothing shows that a restart of {best.service} would help"
-    )
+    why = noticed.restart_objection or f"nothing shows that a restart of {best.service} would help"
+    return BacktestProposal("", "nothing", why)
 
 
 def _with_risk(repair: str, service: str, words: str) -> BacktestProposal:

@@ -6,10 +6,11 @@ from typing import NamedTuple
 
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels
+from engine.telemetry.promql.exporters.stores import PostgresChecks
 from engine.telemetry.promql.naming import ServiceNamer, first_value
 from engine.telemetry.promql.reading import ServerReading
-from engine.telemetry.promql.series import SeriesQuery
-from engine.telemetry.promql.syntax import selector, window
+from engine.telemetry.promql.series import SeriesQuery, Subject
+from engine.telemetry.promql.syntax import WINDOW, selector, window
 
 __all__ = [
     "ALERTS",
@@ -39,6 +40,10 @@ MIN_CHUNK_STEPS = 60
 STEPS_S = (60, 120, 300, 600, 900, 1_800, 3_600)
 CHUNK_LENGTHS_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
 ALERTS, STARTS = "ALERTS", "started"
+OBJECTION = "__objection__"
+"""The label that ``BacktestQuery.named`` adds to an alert that is not compared, with the reason."""
+TRANSACTION_AGE = "oldest_transaction_age"
+"""The metric with the age of a database's oldest transaction, in seconds."""
 _CALLS = (("traces_service_graph_request_total", "client", "server"),)
 """Metrics that identify both ends of a call, each with its caller and callee labels."""
 
@@ -128,7 +133,8 @@ def plan_backtest(reading: ServerReading, span: TimeChunk, sample_s: float) -> Q
         found = (query.subject_of(it, namer) for it in rows.get(query.source, ()))
         return {(query.metric, *it) for it in found if it}
 
-    chosen, signals = list(reading.queries), {it for one in reading.queries for it in subjects(one)}
+    needed = [*reading.queries, *_transaction_queries(reading)]
+    chosen, signals = list(needed), {it for one in needed for it in subjects(one)}
     for query in reading.other_queries:
         if len(signals | subjects(query)) <= MAX_SERIES:
             chosen.append(query)
@@ -144,25 +150,37 @@ def plan_backtest(reading: ServerReading, span: TimeChunk, sample_s: float) -> Q
     # The range includes alerts that fired between two steps.
     firing = f'last_over_time(ALERTS{{alertstate="firing"}}{window(step_s)})'
     keys = (*namer.service_labels, *labels.REPLICA, *labels.SCOPE, *labels.WORKLOAD)
-    by = reading.inventory.syntax.listed(("alertname", "severity", *keys))
+    by = reading.inventory.syntax.listed(("alertname", "severity", "persistentvolumeclaim", *keys))
     alerts = BacktestQuery(ALERTS, f"count by {by} ({firing})", namer=namer, label=label)
     return QueryPlan(
         label,
         tuple(map(planned, chosen)),
         step_s,
         tuple(split_into_chunks(span, step_s, series)),
-        len(reading.queries) + len(reading.other_queries) - len(chosen),
+        len(needed) + len(reading.other_queries) - len(chosen),
         (alerts, *map(planned, reading.start_queries())),
     )
 
 
-def _named_alert(row: Labels, namer: ServiceNamer, label: str) -> dict[str, str] | None:
-    """Return an alert's labels with the service that it is about, or None outside production."""
-    if namer.objection(row):
-        return None
+def _transaction_queries(reading: ServerReading) -> Iterator[SeriesQuery]:
+    name = "pg_stat_activity_max_tx_duration"
+    if PostgresChecks in reading.exporters and name in reading.inventory.names:
+        checks = PostgresChecks(reading.fleet)
+        promql = f"max by {checks.server_labels()} (last_over_time({name}{WINDOW}))"
+        yield SeriesQuery(
+            TRANSACTION_AGE, promql, checks.anchors[0], Subject.STORE, keys=(checks.type,)
+        )
+
+
+def _named_alert(row: Labels, namer: ServiceNamer, label: str) -> dict[str, str]:
+    """Return an alert's labels with the service that it is about, or outside production with ``OBJECTION``."""
+    if why := namer.objection(row):
+        return {**row, OBJECTION: why}
+    claim = row.get("persistentvolumeclaim", "")
     instance = row.get("instance", "")
     is_of_workload = first_value(row, (*labels.POD, *labels.WORKLOAD))
     names = (
+        namer.claimant(claim, row) if claim else "",
         namer.application(row),
         namer.workload(row) if is_of_workload else "",
         namer.backend(row, ("exported_service", "service")),

@@ -22,6 +22,7 @@ from engine.incidents.backtest.comparison import (
     ComparedIncident,
     UnmatchedAlert,
 )
+from engine.incidents.backtest.fleet_history import NODE_LOST, is_rollback
 from engine.incidents.backtest.page import IncidentCard, Lane, Mark, ReportPage, render_page
 from engine.incidents.backtest.past_alerts import STARTED, PastAlert
 from engine.incidents.backtest.proposals import (
@@ -66,8 +67,9 @@ MAX_TABLE_ROWS = 200
 WEEK_S = 7 * 86_400.0
 MAX_ALERTS_SHOWN = 4
 """Maximum number of real alerts that are named with an incident."""
-MAX_EVIDENCE_SHOWN = 5
-_COLUMNS = ("no.", "began", "top suspect", "what broke", "lasted", "your alert")
+MAX_EVIDENCE_SHOWN = 6
+MAX_GAPS_SHOWN = 10
+_COLUMNS = ("no.", "began", "top suspect", "what broke", "lasted", "your first alert")
 _TITLE = "What Incident Commander would have detected"
 _NEXT_STEPS_TITLE = "Start monitoring these services"
 _NEXT_STEPS = ListBlock(
@@ -109,6 +111,8 @@ class BacktestDataBasis(msgspec.Struct, frozen=True):
     """How far back each source other than the metrics goes."""
     asked_s: float = 0.0
     """The requested length of history, if the server has less than that."""
+    gaps: tuple[tuple[float, float], ...] = ()
+    """The start and end time of each period in which almost no service has samples."""
 
 
 class BacktestReport(msgspec.Struct, frozen=True):
@@ -143,7 +147,7 @@ def headline(report: BacktestReport) -> list[str]:
     calls = [it for it in report.incidents if it.noticed.is_call]
     weeks = (basis.to_s - basis.from_s) / WEEK_S
     repairs = sum(bool(it.repair) for it in report.proposals)
-    lone = sum(not it.told for it in calls)
+    lone = sum(not it.first_alert for it in calls)
     false_alarms = "There would have been no false alarms."
     if lone:
         false_alarms = (
@@ -238,7 +242,7 @@ def _figures(report: BacktestReport) -> list[tuple[str, str]]:
     matched = len({by for it in calls for by in (*it.told, *it.warned)})
     return [
         (str(len(calls)), f"{paged}, {named} with a suspect named"),
-        (str(sum(not it.told for it in calls)), "of them had no alert or page of yours"),
+        (str(sum(not it.first_alert for it in calls)), "of them had no alert or page of yours"),
         (str(missed), "of your alerts and pages may be missed incidents"),
         (f"{noise} of {matched + missed + noise}", "of your alerts and pages look like noise"),
     ]
@@ -286,9 +290,12 @@ class _ReportSections:
             lasted += ", not over"
         began, suspect = self._at(found.since_s), _suspected(it)
         summary = found.summary or f"{found.signal} of {found.service} left its normal range."
-        first = format_offset(it.told[0].from_s - found.at_s) if it.told else "none"
+        first = "none" if it.ahead_s is None else format_offset(it.ahead_s, "this page")
         moments = [Mark("incident", found.at_s, found.at_s, "Incident Commander pages")]
-        moments += (Mark("alert", by.from_s, by.from_s, "your first alert") for by in it.told[:1])
+        moments += (
+            Mark("alert", by.from_s, by.from_s, "your first alert")
+            for by in filter(None, [it.first_alert])
+        )
         moments += [
             Mark("release", by.at_s, by.at_s, f"release of {by.service} {by.ref}")
             for by in self._report.changes
@@ -306,7 +313,7 @@ class _ReportSections:
             impact.append(f"Affected: {', '.join(found.services)}.")
         details = (
             ("Impact", impact),
-            (f"Evidence against {suspect}" if found.suspects else "Cause unknown", evidence),
+            (f"Why {suspect} is the top suspect" if found.suspects else "Cause unknown", evidence),
             ("Compared with your alerts", self._comparison(it)),
             ("Proposed fix", _describe_fix(it, fix)),
         )
@@ -337,22 +344,27 @@ class _ReportSections:
             *[by for by in told[MAX_ALERTS_SHOWN:] if by.is_page][:1],
         ]
         lines += (
-            f"Your {_name(by)} began {format_offset(by.from_s - found.at_s)}." for by in shown
+            f"Your {_name(by)} began {format_offset(by.from_s - found.at_s, 'that page')}."
+            for by in shown
         )
         if len(it.told) > len(shown):
             lines.append(f"In all, {len(it.told)} of your alerts and pages were for this incident.")
         if not told and _has_alerts(self._report):
             lines.append("None of your alerts or pages began during this incident.")
         lines += (
-            f"Your {_name(by)} had been firing for {format_duration(found.at_s - by.from_s)}."
+            f"Your {_name(by)} had already been firing for "
+            f"{format_duration(found.at_s - by.from_s)} at the time of that page."
             for by in it.warned[:2]
         )
         suspects = {"", *(by.service for by in found.suspects[:1])}
         done = [by for by in it.done if by.service in suspects or not found.suspects]
         for change in ([by for by in done if by.kind != STARTED] or done)[:1]:
             what = "restarted" if change.kind == STARTED else f"{change.ref} was released"
-            when = format_offset(change.at_s - found.at_s)
-            lines.append(f"{change.service} {what} {when}.".strip())
+            if change.kind != STARTED and is_rollback(change, self._report.changes):
+                what = f"was rolled back to {change.ref},"
+            when = format_offset(change.at_s - found.at_s, "that page")
+            subject = change.service or ("The release" if what.startswith("was ") else "")
+            lines.append(f"{subject} {what} {when}.".strip())
         return lines
 
     def lanes(self, cards: Sequence[IncidentCard]) -> list[Lane]:
@@ -470,6 +482,14 @@ class _ReportSections:
             "baseline. Live agents also use traces and health checks, which Prometheus "
             "does not store. The backtest reads only the logs that you name."
         )
+        if basis.gaps:
+            longest = sorted(sorted(basis.gaps, key=lambda it: it[0] - it[1])[:MAX_GAPS_SHOWN])
+            shown = "; ".join(f"{self._at(a)} for {format_duration(b - a)}" for a, b in longest)
+            which = ", of which the longest are" if len(longest) < len(basis.gaps) else ""
+            yield Paragraph(
+                f"The services' metrics have {pluralize(len(basis.gaps), 'gap')}{which}: {shown}. "
+                "A failure during a gap may have been missed."
+            )
         rows = [
             (
                 it.source,
@@ -501,7 +521,11 @@ def _evidence(it: ComparedIncident) -> list[str]:
         return ["No finding, release, restart or order of symptoms singles out one service."]
     best, *others = found.suspects
     lines = [as_sentence(by) for by in best.evidence[:MAX_EVIDENCE_SHOWN] if by]
-    if victims := [by for by in found.victims if by != best.service]:
+    victims = [by for by in found.victims if by != best.service]
+    if victims and NODE_LOST in found.checks:
+        lines.append(f"The loss of the node explains the deviations of {join_names(victims)}.")
+        others = [by for by in others if by.service not in victims]
+    elif victims:
         verb = "depends" if len(victims) == 1 else "depend"
         lines.append(f"{join_names(victims)} deviated too, but {verb} on a failing service.")
     if rivals := [by.service for by in others if by.percent >= MIN_SUSPECT_PERCENT]:

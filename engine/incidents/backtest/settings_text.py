@@ -8,11 +8,13 @@ from typing import NamedTuple
 from engine.config.services import internal_name, toml
 from engine.core.installation import COMMAND
 from engine.incidents.backtest.comparison import ComparedIncident
+from engine.incidents.backtest.fleet_history import ROLLOUT_S
 from engine.incidents.backtest.past_alerts import PastAlert
 from engine.incidents.backtest.proposals import looks_stateful
 from engine.incidents.backtest.query_plan import QueryPlan
 from engine.remediation.orchestrators.discovered import kind_of, pluralize
 from engine.telemetry.context import ChangeEvent
+from engine.telemetry.promql.model import MEMORY, PastFinding
 
 __all__ = [
     "SuggestedFleet",
@@ -20,6 +22,7 @@ __all__ = [
     "achieved_slo_permille",
     "harmless_restarts",
     "limit_of",
+    "memory_limits",
     "noisy_metrics",
     "settings_text",
 ]
@@ -89,7 +92,8 @@ def harmless_restarts(
 ) -> dict[str, int]:
     """Return the restart count of each stateless service whose past restarts were all harmless.
 
-    A restart is harmless if no alert or page for the service followed soon after.
+    A restart is harmless if no alert or page for the service followed soon after, and no
+    incident of the service went on after it, as in a crash loop.
     """
     times, harmed = Counter[str](), set[str]()
     for start in starts:
@@ -103,7 +107,15 @@ def harmless_restarts(
                 ),
                 *(it.from_s for it in told if it.service == start.service),
             ]
-            if any(0 <= it - start.at_s < RESTART_OBSERVATION_S for it in troubles):
+            is_in_incident = any(
+                it.noticed.is_call
+                and start.service in it.noticed.services
+                and it.noticed.since_s <= start.at_s < it.noticed.until_s - ROLLOUT_S
+                for it in found
+            )
+            if is_in_incident or any(
+                0 <= it - start.at_s < RESTART_OBSERVATION_S for it in troubles
+            ):
                 harmed.add(start.service)
     return {it: count for it, count in times.items() if it not in harmed}
 
@@ -128,6 +140,13 @@ class SuggestedLimit(NamedTuple):
     metric: str
     kind: str
     limit: float
+
+
+def memory_limits(findings: Iterable[PastFinding]) -> list[SuggestedLimit]:
+    """Return the latest memory limit of each service whose container came close to that limit."""
+    found = (it.finding for it in sorted(findings, key=lambda it: it.from_s))
+    latest = {it.service: it.limit for it in found if it.check == "memory.limit" and it.limit}
+    return [SuggestedLimit(name, MEMORY, "memory", it) for name, it in latest.items() if name]
 
 
 class SuggestedFleet(NamedTuple):
@@ -186,7 +205,7 @@ def _is_of(signal: str, metric: str) -> bool:
 def _limits(limits: Iterable[SuggestedLimit]) -> Iterator[str]:
     for it in limits:
         yield f"[[limit]]\nservice = {toml(it.service)}\nmetric = {toml(it.metric)}"
-        yield f"kind = {toml(it.kind)}\nlimit = {it.limit:g}\n"
+        yield f"kind = {toml(it.kind)}\nlimit = {it.limit:.15g}\n"
 
 
 def _services(fleet: SuggestedFleet) -> Iterator[str]:

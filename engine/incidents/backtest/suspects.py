@@ -14,8 +14,8 @@ from engine.analysis.diagnosis.evidence import EvidenceKind
 from engine.checks.model import CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.incidents.backtest.analysis import MAX_SUSPECTS, BacktestSuspect
-from engine.incidents.backtest.fleet_history import FleetHistory
-from engine.incidents.backtest.symptoms import DAY_S, ROLLOUT_S, Symptom, SymptomKind, typical
+from engine.incidents.backtest.fleet_history import NODE_LOST, ROLLOUT_S, FleetHistory
+from engine.incidents.backtest.symptoms import DAY_S, Symptom, SymptomKind, typical
 from engine.incidents.backtest.wording import (
     describe_symptom,
     format_duration,
@@ -40,7 +40,7 @@ __all__ = [
 ]
 
 CRITICAL_POINTS, WARNING_POINTS, RELEASE_POINTS, SILENCE_POINTS = 6.0, 3.0, 4.0, 5.0
-SHARED_POINTS = 4.0
+SHARED_POINTS, NODE_POINTS = 4.0, 8.0
 CALL_POINTS, RESTART_POINTS, RESOURCE_POINTS, LOG_POINTS = 2.5, 2.0, 1.5, 2.0
 """The weights of the kinds of evidence. A service's own symptoms weigh between 1 and 4."""
 DISCOUNT = 0.3
@@ -107,19 +107,16 @@ class SuspectRanking(NamedTuple):
 def subject_of(past: PastFinding, history: FleetHistory) -> str:
     """Return the service that a finding is about, or its host or target if it has no single service."""
     found = past.finding
+    if found.check == NODE_LOST:
+        return found.object.name
     tenants = [it for it in found.affected if it in history.stores] or found.affected
     return found.service or (tenants[0] if len(tenants) == 1 else found.object.name)
 
 
 def restarts_of(history: FleetHistory, service: str, from_s: float, to_s: float) -> list[float]:
-    """Return the times at which a service's processes started without a release."""
-    released = [it.at_s for it in history.releases if it.service == service]
+    """Return the times at which a service's processes were restarted."""
     return [
-        it.at_s
-        for it in history.starts
-        if it.service == service
-        and from_s <= it.at_s <= to_s
-        and all(abs(it.at_s - at_s) > ROLLOUT_S for at_s in released)
+        it.at_s for it in history.restarts if it.service == service and from_s <= it.at_s <= to_s
     ]
 
 
@@ -191,6 +188,9 @@ class _Case:
             for service in self._deviating
             if any(self._explains(it, service) for it in causes)
         }
+        self._lost_nodes = [it for it in history.findings if self._is_cause_node(it)]
+        self._stranded = {it for past in self._lost_nodes for it in past.finding.affected}
+        self.victims |= self._deviating & self._stranded
         # Few clients measure their calls to a data store. When a store is broken, its clients
         # fail their health checks and restart, which would look like faults of their own.
         latest_s = since_s + SAME_TIME_STEPS * history.step_s
@@ -200,6 +200,23 @@ class _Case:
             if it.page_s is not None
         ):
             self.victims |= self._deviating.intersection(history.serving) - history.stores
+
+    def _is_cause_node(self, past: PastFinding) -> bool:
+        """Check whether a finding shows a node that was lost as its services began to fail."""
+        latest_s = self._since_s + (SAME_TIME_STEPS + 1) * self._history.step_s
+        is_timely = self._since_s - FRESH_S <= past.from_s <= latest_s
+        if past.finding.check != NODE_LOST or not is_timely or past.to_s < self._since_s:
+            return False
+        failing = {
+            it.service
+            for it in self._symptoms
+            if it.kind is SymptomKind.SILENT or it.metric == "service.down"
+        }
+        if past.finding.severity is FindingSeverity.CRITICAL:
+            # The replicas that are left count no failure, so only their callers may deviate.
+            failing |= self._deviating
+            failing |= {it for by in self._deviating for it in self._history.callees.get(by, ())}
+        return not failing.isdisjoint(past.finding.affected)
 
     def _explains(self, cause: Symptom, service: str) -> bool:
         """Check whether a deviation elsewhere can be the reason why ``service`` deviates."""
@@ -234,7 +251,7 @@ class _Case:
 
     def _relevance(self, subject: str) -> float:
         """Return how far an event at ``subject`` can explain the incident, from 0 to 1."""
-        if subject in self.victims:
+        if subject in self.victims or subject in self._stranded:
             return DISCOUNT
         if subject in self._deviating or subject not in self._history.serving:
             return 1.0
@@ -252,10 +269,16 @@ class _Case:
         for subject in sorted({it.subject for it in found} | self._history.stores):
             found += self._of_process(subject)
         yield from found
+        for past in self._lost_nodes:
+            is_direct = not self._deviating.isdisjoint(past.finding.affected)
+            points, text = NODE_POINTS if is_direct else WARNING_POINTS, past.finding.summary
+            yield Clue(
+                past.finding.object.name, points, EvidenceKind.EVENTS, text.rstrip("."), NODE_LOST
+            )
         # Services that fail together without calling each other probably share a data store.
         roots = sorted({it.service for it in self._own if it.page_s} - self.victims)
         stores = {it.subject for it in found if it.points >= RESOURCE_POINTS} & self._history.stores
-        for store in sorted(stores - {*roots}) if len(roots) > 1 else ():
+        for store in sorted(stores - {*roots, *self._stranded}) if len(roots) > 1 else ():
             text = f"{join_names(roots)} deviated together, which suggests a shared dependency"
             yield Clue(store, SHARED_POINTS, EvidenceKind.WAY, text)
         for suspect in detected:
@@ -317,6 +340,7 @@ class _Case:
             and it.finding.check in CHECKS
         ]
         checks = {it.finding.check for it in active}
+        stages = defaultdict[object, list[tuple[Clue, float]]](list)
         for past in active:
             found, subject = past.finding, subject_of(past, history)
             check, age_s = CHECKS[found.check], self._since_s - past.from_s
@@ -343,7 +367,18 @@ class _Case:
             points *= {"service.down": 0.9, "probe.failed": 0.5}.get(found.check, 1.0)
             if points:
                 text = found.summary.rstrip(".")
-                yield Clue(subject, points, EvidenceKind.EVENTS, text, found.check)
+                if age_s > SAME_TIME_STEPS * history.step_s:
+                    text += f" (measured {format_duration(age_s)} before the incident began)"
+                clue = Clue(subject, points, EvidenceKind.EVENTS, text, found.check)
+                problem = "disk.full" if found.check == "disk.filling" else found.check
+                stages[subject, problem, found.object].append((clue, age_s))
+        # Of the stages of one problem, keep the one that weighs most and the first early warning.
+        for each in stages.values():
+            strongest, _ = max(each, key=lambda it: it[0].points)
+            first, age_s = max(each, key=lambda it: it[1])
+            yield strongest
+            if first is not strongest and age_s > FRESH_S:
+                yield first
 
     def _of_releases(self) -> Iterator[Clue]:
         history, latest = self._history, dict[str, ChangeEvent]()
@@ -375,7 +410,13 @@ class _Case:
     def _of_process(self, service: str) -> Iterator[Clue]:
         """Yield the restarts of a service and the rises of its resource use."""
         history, since_s, weight = self._history, self._since_s, self._relevance(service)
-        if restarts := restarts_of(history, service, since_s - ROLLOUT_S, self._now_s):
+        if restarts_of(history, service, since_s - ROLLOUT_S, self._now_s):
+            # Only the restarts up to now are evidence, but the text counts those of the whole incident.
+            until_s = max((it.until_s for it in self._own if it.page_s), default=0.0) or max(
+                (it.until_s for it in self._symptoms if it.page_s), default=0.0
+            )
+            last_s = max(until_s + history.step_s, self._now_s)
+            restarts = restarts_of(history, service, since_s - ROLLOUT_S, last_s)
             text = f"{service} restarted {pluralize(len(restarts), 'time')} without a release"
             yield Clue(service, RESTART_POINTS * weight, EvidenceKind.GONE, text)
         for metric, (name, unit) in RESOURCES.items():

@@ -18,10 +18,24 @@ from numpy.typing import NDArray
 from engine.analysis.detection.impact_filter import NEGLIGIBLE_FAILURES
 from engine.analysis.detection.multivariate import WARM_UP_STEPS
 from engine.incidents.backtest.analysis import LOST_MS, MIN_DETECTABLE_STEPS
-from engine.incidents.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, FleetHistory, Samples
+from engine.incidents.backtest.fleet_history import (
+    CALLEE_MARK,
+    FAILURES_OF,
+    ROLLOUT_S,
+    FleetHistory,
+    Samples,
+)
 from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, REQUESTS
 
-__all__ = ["Symptom", "SymptomKind", "find_symptoms", "is_judged", "split_routine", "typical"]
+__all__ = [
+    "Symptom",
+    "SymptomKind",
+    "find_routines",
+    "find_symptoms",
+    "is_judged",
+    "split_routine",
+    "typical",
+]
 
 DAY_S, WEEK_S = 86_400, 604_800
 MAX_BASELINE_AGE_STEPS = 180
@@ -48,8 +62,8 @@ MIN_EXPECTED_REQUESTS = 20
 """A service with fewer requests per step is too quiet for a collapse to be told from chance."""
 RECENT_STEPS, RECENT_LAG_STEPS = 30, 10
 """Recent traffic is the median of 30 steps that end 10 steps earlier, so a gradual fall shows too."""
-ROLLOUT_S, SEVERE_ERROR_SHARE = 420.0, 0.1
-"""For this long after a release or start, only a severe error rate pages: processes are warming up."""
+SEVERE_ERROR_SHARE = 0.1
+"""For ``ROLLOUT_S`` after a release or start, only this error rate pages: processes are warming up."""
 ROUTINE_TOLERANCE_S, ROUTINE_FACTOR, MIN_ROUTINE_DAYS = 1_800, 2.5, 3
 """A routine deviation starts at about the same time of day and has about the same size and length."""
 
@@ -317,19 +331,28 @@ def split_routine(symptoms: Sequence[Symptom]) -> tuple[list[Symptom], list[list
     Return the other deviations, oldest first, and the occurrences of each routine. Failed requests
     harm users even on a schedule, so the first occurrence of such a routine is in both results.
     """
+    routines = find_routines(symptoms, lambda it: it.page_s is not None)
+    scheduled = {it for routine in routines for it in routine}
+    for routine in routines:
+        if routine[0].kind in (SymptomKind.ERRORS, SymptomKind.FINDING):
+            scheduled.discard(next(it for it in routine if it.page_s is not None))
+    return [it for it in symptoms if it not in scheduled], routines
+
+
+def find_routines(
+    symptoms: Sequence[Symptom], is_wanted: Callable[[Symptom], bool] = lambda _: True
+) -> list[list[Symptom]]:
+    """Return the occurrences of each routine that has at least one wanted occurrence."""
     groups = defaultdict[tuple[str, str], list[Symptom]](list)
     for it in symptoms:
         groups[it.service, it.metric].append(it)
     routines, scheduled = list[list[Symptom]](), set[Symptom]()
     for group in groups.values():
-        for it in (it for it in group if it.page_s is not None):
+        for it in filter(is_wanted, group):
             if it not in scheduled and (routine := _routine_of(it, group)):
                 scheduled.update(routine)
                 routines.append(routine)
-    for routine in routines:
-        if routine[0].kind in (SymptomKind.ERRORS, SymptomKind.FINDING):
-            scheduled.discard(next(it for it in routine if it.page_s is not None))
-    return [it for it in symptoms if it not in scheduled], routines
+    return routines
 
 
 def _routine_of(symptom: Symptom, group: Sequence[Symptom]) -> list[Symptom]:

@@ -25,11 +25,11 @@ def format_duration(seconds: float) -> str:
     )
 
 
-def format_offset(after_s: float) -> str:
-    """Format the time from one event to another: ``2 min later``."""
+def format_offset(after_s: float, event: str) -> str:
+    """Format a time relative to an event: ``2 min after the page``."""
     if not after_s:
-        return "at the same time"
-    return f"{format_duration(abs(after_s))} {'later' if after_s > 0 else 'earlier'}"
+        return f"at the time of {event}"
+    return f"{format_duration(abs(after_s))} {'after' if after_s > 0 else 'before'} {event}"
 
 
 def format_value(value: float, unit: str) -> str:
@@ -41,7 +41,8 @@ def format_value(value: float, unit: str) -> str:
     if unit == "bytes":
         is_large = value >= 1 << 30
         return f"{_rounded(value / (1 << (30 if is_large else 20)))} {'GiB' if is_large else 'MiB'}"
-    return _rounded(value) + unit
+    number = _rounded(value)
+    return number + (" core" if (number, unit) == ("1", " cores") else unit)
 
 
 def _rounded(value: float) -> str:
@@ -57,7 +58,7 @@ def join_names(names: Sequence[str]) -> str:
 def as_sentence(clause: str) -> str:
     """End a clause with a period. A clause that starts with a service's name keeps its spelling."""
     first = clause.partition(" ")[0]
-    is_word = first in ("the", "calls", "requests", "traffic", "nothing", "no")
+    is_word = first in ("the", "a", "calls", "requests", "traffic", "nothing", "no")
     return f"{clause[0].upper() + clause[1:] if is_word else clause}."
 
 

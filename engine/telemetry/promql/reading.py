@@ -360,7 +360,14 @@ class ServerReading:
             for it in pods
             if namer.is_monitored(namer.workload(it))
         }
-        self._omit([*places - used - {""}], "no service runs there", "Pods in the namespaces ")
+        objections = {first_value(it, labels.NAMESPACE): namer.objection(it) for it in pods}
+        skipped = defaultdict[str, list[str]](list)
+        for place in sorted(places - used - {""}):
+            skipped[objections[place] or "none of them belongs to a monitored service"].append(
+                place
+            )
+        for reason, found in skipped.items():
+            self._omit(found, reason, f"Pods in the namespace{'s' * (len(found) > 1)} ")
         self._omit(
             [it.get("job", "") for it in inventory.rows.get("probe_success", ()) if not probe_target(it)],
             "the label instance names the prober, not the target",

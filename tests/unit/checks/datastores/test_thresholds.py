@@ -197,3 +197,9 @@ def test_short_waits_for_an_unknown_holder_add_up_while_they_do_not_stop(waits_s
         sessions = [msgspec.structs.replace(waiter(n, wait_s), blocked_by=()) for n in (2, 3)]
         found = history.findings(STORE, sessions, number * 5000)
     assert worst(found) is severity
+
+
+def test_one_step_in_the_connections_is_not_extrapolated():
+    history = ConnectionHistory()
+    for minute, used in enumerate((35, 36, 37, 39, 40, 41, 150, 159)):
+        assert not history.findings(STORE, ConnectionUsage(used, 300), (), minute * 60_000)

@@ -181,7 +181,7 @@ def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_pat
         "orders.log (orders)": True,
     }
     (incident,) = told["incidents"]
-    assert incident["proposal"]["words"] == "roll back payments from v42"
+    assert incident["proposal"]["words"] == "roll back payments from v42 to the previous release"
     assert [it["name"] for it in incident["told"]] == ["TooManyErrors", "checkout is down"]
 
 
@@ -240,6 +240,7 @@ def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
         (["--prometheus", "http://me@localhost:9090"], "must not contain a password"),
         (["--prometheus", "http://localhost:1", "--out", "a.pdf"], ".html"),
         (["--prometheus", "http://localhost:1", "--since", "1m"], "at least 30 minutes"),
+        (["--prometheus", "http://localhost:1", "--since", "1d", "--until", "2d"], "after --until"),
         (["--prometheus", "http://localhost:1", "--pages", "none.csv"], "cannot read none.csv"),
     ],
 )
@@ -335,3 +336,35 @@ def test_a_token_is_sent_to_the_server_and_never_written(unjudged, tmp_path):
     for path in filter(Path.is_file, tmp_path.rglob("*")):
         data = path.read_bytes()
         assert b"secret-" not in (gzip.decompress(data) if path.suffix == ".gz" else data)
+
+
+def test_a_wrong_path_in_the_url_is_named(shop, capsys):
+    assert main.main(["backtest", "--prometheus", f"{shop.url}/graph"]) == 1
+    assert "check the URL's path" in capsys.readouterr().err
+
+
+def test_a_period_before_the_servers_data_asks_for_a_later_one(shop, capsys):
+    answer = shop.answer
+    shop.answer = lambda path, given: (
+        (200, {"data": []}) if float(given["end"]) < NOW_S - 86_400 else answer(path, given)
+    )
+    assert ask(shop, "--since", "9d", "--until", "8d") == 1
+    assert "it has newer samples, so choose a later --until" in capsys.readouterr().err
+
+
+def test_progress_is_shown_between_the_queries_and_the_analysis(unjudged, capsys):
+    assert ask(unjudged) == 0
+    assert "periods loaded" in capsys.readouterr().err
+
+
+def test_connect_takes_the_services_from_prometheus_and_then_from_the_settings(
+    shop, tmp_path, capsys, monkeypatch
+):
+    monkeypatch.setattr("engine.config.discovery.scan.metrics_addresses", tuple)
+    command = ["connect", "a.toml", "--yes", "--no-start", "--only", "prometheus"]
+    for _ in range(2):
+        assert main.main([*command, "--prometheus", shop.url]) == 0
+        assert "for 3 services" in capsys.readouterr().out
+        settings, manifest, _ = read_settings(tmp_path / "a.toml")
+        assert tuple(it.name for it in manifest.service) == SERVICES
+        assert [it.url for it in settings.prometheus] == [shop.url]

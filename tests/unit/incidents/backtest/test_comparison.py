@@ -1,8 +1,15 @@
 from engine.incidents.backtest.analysis import BacktestIncident
 from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
-from engine.incidents.backtest.past_alerts import PastAlert, alerts_of, parse_firings
+from engine.incidents.backtest.past_alerts import (
+    PastAlert,
+    alerts_of,
+    left_out_alerts,
+    parse_firings,
+)
+from engine.incidents.backtest.query_plan import ALERTS, BacktestQuery
 from engine.incidents.backtest.responses import PrometheusSeries
 from engine.telemetry.service_names import ServiceNames
+from tests.unit.telemetry.promql.test_reading import reading_of
 
 NAMES = ServiceNames(("orders", "payments"))
 
@@ -85,3 +92,24 @@ def test_an_alert_counts_for_one_incident_and_an_early_warning_is_not_noise():
     found = match_with_alerts([first, second], [early, late])
     assert [(it.told, it.warned) for it in found] == [((), (early,)), ((late,), ())]
     assert unmatched_alerts(found, [early, late]) == []
+
+
+def test_alerts_that_are_not_compared_are_listed_with_the_reason():
+    namer = reading_of({"http_requests_total": [{"job": "orders", "namespace": "shop"}]}).namer
+    query = BacktestQuery(ALERTS, "", namer=namer, label="job")
+    rows = [
+        query.named(it)
+        for it in (
+            {"alertname": "Watchdog"},
+            {"alertname": "Throttled", "severity": "info"},
+            {"alertname": "Crashing", "namespace": "staging", "job": "orders"},
+            {"alertname": "Filling", "namespace": "shop", "persistentvolumeclaim": "data-orders-0"},
+        )
+    ]
+    fired = parse_firings([PrometheusSeries(it, [(0, "1")]) for it in rows], NAMES, "job")
+    assert [(it.name, it.service) for it in fired] == [("Filling", "orders")]
+    assert left_out_alerts(rows) == [
+        "The alert Crashing: the environment or namespace is not production (staging).",
+        "The alert Throttled: the severity info indicates no failure.",
+        "The alert Watchdog: this alert always fires, to show that alerting works.",
+    ]

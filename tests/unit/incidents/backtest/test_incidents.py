@@ -3,11 +3,14 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from engine.checks.model import FindingSeverity
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.incidents.backtest.analysis import BacktestIncident
+from engine.incidents.backtest.fleet_history import NODE_LOST, merge_starts
 from engine.incidents.backtest.incidents import find_incidents
 from engine.incidents.backtest.proposals import propose_fix
-from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, REQUESTS
+from engine.incidents.backtest.query_plan import TRANSACTION_AGE
+from engine.telemetry.context import ChangeEvent
+from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, MEMORY, REQUESTS, PastFinding
 from tests.unit.incidents.backtest.simulated_shop import DAY, Shop, at_s
 
 START = 3 * DAY + 840
@@ -85,7 +88,7 @@ def test_a_bad_release_is_rolled_back(shop, has_graph):
     shop.release("checkout", START, "v9")
     shop.failing["checkout"][FAULT] = 0.3
     (found,) = pages(shop, has_graph=has_graph)
-    assert fix(shop, found) == "roll back checkout from v9"
+    assert fix(shop, found) == "roll back checkout from v9 to 1.1.0"
 
 
 @pytest.mark.parametrize("released", ["front", "search"])
@@ -223,3 +226,128 @@ def test_a_dependency_behind_unmeasured_calls_is_blamed(signal, value):
     getattr(shop, signal)["fraud"][FAULT] = value
     found = find_incidents(replace(shop.history(), calls=(("front", "payments"),)), ()).incidents
     assert [suspect(it) for it in found if it.is_call] == ["fraud"]
+
+
+def lose_node(shop, services, first, severity=FindingSeverity.CRITICAL):
+    found = CheckFinding(
+        check=NODE_LOST,
+        severity=severity,
+        object=CheckedObject("node", "worker-2"),
+        summary="The node worker-2 was not Ready.",
+        affected=services,
+    )
+    shop.findings.append(PastFinding(found, at_s(first), at_s(first + 29)))
+
+
+def only_page(history, anomalies=()):
+    (found,) = [it for it in find_incidents(history, anomalies).incidents if it.is_call]
+    return found
+
+
+@pytest.mark.parametrize("severity", [FindingSeverity.CRITICAL, FindingSeverity.WARNING])
+def test_a_lost_node_is_blamed_and_a_rescheduling_is_no_restart(shop, severity):
+    shop.failing["payments"][FAULT], shop.scraped["payments"][FAULT] = 1.0, False
+    shop.finding("service.down", "payments", START + 1, START + 29)
+    lose_node(shop, ("catalog", "payments"), START, severity)
+    shop.restart("payments", START + 29)
+    (found,) = pages(shop)
+    assert (suspect(found), fix(shop, found)) == ("worker-2", "nothing")
+    assert "the node worker-2 was not Ready" in found.summary
+    assert shop.history().restarts == ()
+
+
+@pytest.mark.parametrize(
+    ("first", "severity"),
+    [
+        (START - 25, FindingSeverity.CRITICAL),
+        (START + 6, FindingSeverity.CRITICAL),
+        (START, FindingSeverity.WARNING),
+    ],
+)
+def test_a_node_lost_at_another_time_or_a_stopped_exporter_is_not_blamed(shop, first, severity):
+    shop.failing["payments"][FAULT] = 0.4
+    lose_node(shop, ("payments",), first, severity)
+    assert [suspect(it) for it in pages(shop)] == ["payments"]
+
+
+def test_a_new_replica_is_no_restart(shop):
+    shop.failing["payments"][FAULT] = 0.4
+    shop.restart("payments", START + 29)
+    scaled = ChangeEvent(at_s(START + 28), "scaled", "", "payments")
+    assert not only_page(replace(shop.history(), scale_outs=(scaled,))).restart_evidence
+
+
+def test_a_restart_counter_adds_only_the_restarts_that_start_times_do_not_show():
+    known, again, new = (
+        ChangeEvent(at, "start", "", name) for at, name in ((607, "a"), (660, "a"), (660, "redis"))
+    )
+    assert merge_starts([known], [again, new], 60) == [known, new]
+
+
+def test_a_crash_loop_is_counted_to_its_end_and_its_leak_is_in_the_summary(shop):
+    shop.failing["payments"][FAULT] = 0.4
+    shop.finding("memory.oom_kill", "payments", START, START + 29)
+    for minute in range(2, 30, 6):
+        shop.restart("payments", START + minute)
+    memory = np.full(shop.steps, 200 << 20, dtype=np.float32)
+    history = shop.history()
+    history.series["payments", MEMORY] = memory
+    memory[START - 300 : START] = 1 << 30
+    assert "leak" not in only_page(history).summary
+    memory[START - 300 : START] = np.linspace(200 << 20, 1 << 30, 300)
+    found = only_page(history)
+    assert "which suggests a leak" in found.summary
+    assert "payments restarted 5 times without a release" in found.suspects[0].evidence
+    assert propose_fix(found).why.startswith("payments restarted 5 times")
+
+
+def test_no_restart_is_discussed_for_a_machine(shop):
+    shop.failing["payments"][FAULT] = shop.failing["catalog"][FAULT] = 0.4
+    shop.finding("disk.full", "", START - 1, START + 29)
+    (found,) = pages(shop)
+    assert propose_fix(found).why.startswith("db-1 is not one of the monitored services")
+
+
+def test_the_summary_has_the_suspects_error_rate_and_a_surge_of_traffic(shop):
+    shop.failing["payments"][FAULT] = 0.4
+    (found,) = pages(shop)
+    assert found.summary.startswith("40 % of requests to payments failed")
+    assert "% of those to front" in found.summary
+    assert "traffic" not in found.summary
+    shop.demand[FAULT] *= 4
+    assert "traffic to payments rose to " in pages(shop)[0].summary
+
+
+@pytest.mark.parametrize(("delay", "is_named"), [(0, True), (10, False)])
+def test_a_transaction_is_named_if_it_was_open_when_the_incident_began(shop, delay, is_named):
+    shop.failing["orders"][FAULT] = 0.4
+    shop.finding("datastore.connections", "postgres", START, START + 29)
+    history, ages = shop.history(), np.zeros(shop.steps, dtype=np.float32)
+    ages[START + delay : START + 30] = 60 * np.arange(1, 31 - delay)
+    history.series["postgres", TRANSACTION_AGE] = ages
+    assert ("a transaction of postgres stayed open" in only_page(history).summary) is is_named
+
+
+def test_the_stages_of_a_filling_disk_are_reduced_and_dated(shop):
+    shop.failing["orders"][FAULT] = 0.4
+    shop.finding("disk.filling", "postgres", START - 420, START - 6, FindingSeverity.WARNING)
+    shop.finding("disk.filling", "postgres", START - 5, START - 1)
+    shop.finding("disk.full", "postgres", START, START + 29)
+    assert pages(shop)[0].suspects[0].evidence == (
+        "disk.full at postgres",
+        "disk.filling at postgres (measured 6 h 59 min before the incident began)",
+    )
+
+
+def test_nightly_anomalies_are_one_routine_and_others_have_their_values():
+    history, cores = Shop(5).history(), np.full(5 * DAY, 0.2, dtype=np.float32)
+    history.series["postgres", "cpu_cores"], anomalies = cores, []
+    for first, value in (*((day * DAY + 120, 0.8) for day in range(5)), (START, 1.0)):
+        cores[first : first + 40] = value
+        times = (at_s(first + 3), at_s(first), at_s(first + 39))
+        anomalies.append(BacktestIncident(*times, "postgres", "cpu_cores", is_call=False))
+    incidents, routines = find_incidents(history, anomalies)
+    assert [len(it) for it in routines] == [5]
+    assert [it.summary for it in incidents] == [
+        "The CPU use of postgres reached 1 core (usually 0.2 cores)."
+    ]

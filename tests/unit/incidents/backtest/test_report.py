@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.incidents.backtest.analysis import BacktestIncident, BacktestSuspect
 from engine.incidents.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
 from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.incidents.backtest.fleet_history import release_event
 from engine.incidents.backtest.incidents import find_incidents
 from engine.incidents.backtest.past_alerts import PastAlert
 from engine.incidents.backtest.report import (
@@ -49,7 +50,7 @@ def test_names_from_outside_stay_text():
 
 @pytest.mark.parametrize(
     ("at_s", "said"),
-    [(7_320, "2 min later"), (7_080, "2 min earlier"), (7_200, "at the same time")],
+    [(7_320, "2 min after"), (7_080, "2 min before"), (7_200, "at the time of")],
 )
 def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, said):
     told = [
@@ -59,9 +60,9 @@ def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, said)
     text = render_markdown(
         a_report("orders", told, [ChangeEvent(8_100, "deploy", "v8", "orders")]), UTC
     )
-    assert f"Your alert TooSlow (orders) began {said}." in text
-    assert "Your page help began 10 min later." in text
-    assert "orders v8 was released 15 min later." in text
+    assert f"Your alert TooSlow (orders) began {said} that page." in text
+    assert "Your page help began 10 min after that page." in text
+    assert "orders v8 was released 15 min after that page." in text
 
 
 def test_the_report_starts_with_six_summary_lines():
@@ -107,3 +108,33 @@ def test_charts_keep_a_short_failure_and_show_the_suspect():
 def test_the_summary_separates_possible_misses_from_noise():
     told = [PastAlert("Lag", "", 90_000, 95_000), PastAlert("Blip", "", 99_000, 99_060)]
     assert "1 may be a missed incident, and 1 looks like noise" in headline(a_report("a", told))[4]
+
+
+def test_an_alert_that_was_already_firing_is_not_beaten():
+    told = [PastAlert("Filling", "", 4_380, 7_600), PastAlert("Errors", "orders", 7_440, 7_600)]
+    assert "would have paged later for 1 (by 47 min" in headline(a_report("orders", told))[2]
+
+
+def test_a_return_to_the_previous_version_is_a_rollback():
+    changes = [
+        release_event(6_990, "orders", "v1", "v2"),
+        release_event(7_500, "orders", "v2", "v1"),
+    ]
+    text = render_markdown(a_report("orders", (), changes), UTC)
+    assert "orders was rolled back to v1, 5 min after that page." in text
+
+
+def test_a_scrape_gap_is_reported_and_not_drawn_as_a_loss_of_traffic():
+    shop = Shop(3)
+    for it in shop.scraped.values():
+        it[2_000:2_025] = False
+    history = shop.history()
+    for it in history.serving:
+        history.series[it, "requests"][2_025] = 0  # The rate over a single sample.
+    assert history.gaps == ((2_000, 2_024),)
+    traffic = overview_charts(history)[2].lines[0].values
+    assert 0 not in traffic
+    assert any(map(math.isnan, traffic))
+    report = a_report("orders")
+    report = replace(report, basis=replace(report.basis, gaps=((3_600, 5_100),)))
+    assert "1 gap: Thu 01 Jan 01:00 for 25 min" in render_markdown(report, UTC)
