@@ -331,11 +331,16 @@ class ConsoleApp(App[ExitChoice]):
 
     def action_undo(self) -> None:
         """Ask the swarm to undo the displayed remediation plan."""
+        row = self._hand.displayed()
+        steps = (row.undo if row is not None else None) or ()
         self._hand.about_plan(
             "Undo this action?",
             "undo",
             lambda by, shown, now: by.undo(shown, now),
-            "The fix above is what ran. The undo reverses it, if that is possible.",
+            "The undo runs the steps above."
+            if steps
+            else "The fix above is what ran. The undo reverses it, if that is possible.",
+            steps,
         )
 
     def action_take_over(self) -> None:

@@ -77,11 +77,17 @@ class ConsoleCommandSender:
         self._hand = OperatorCommandSigner(place, unix_ms)
 
     def about_plan(
-        self, title: str, what: str, order: PlanCommandBuilder, explanation: str = ""
+        self,
+        title: str,
+        what: str,
+        order: PlanCommandBuilder,
+        explanation: str = "",
+        steps: Sequence[FixStep] = (),
     ) -> None:
         """Ask the user to confirm a command about the displayed plan, such as an approval, then send it.
 
-        The dialog is invalidated if the incident or the plan changes in the meantime.
+        The dialog is invalidated if the incident or the plan changes in the meantime. If ``steps``
+        is given, the dialog shows those steps instead of the plan's.
         """
         row = self.displayed()
         if row is None:
@@ -93,8 +99,9 @@ class ConsoleCommandSender:
             return order(by, command_rules.at_current_version(shown, live), now_ms)
 
         # The brief of an escalated incident has no fix, but the row names the plan of its digest.
-        steps = brief.fix or ([FixStep(row.plan)] if row.plan_digest else [])
-        about = [_heading(row), *fix_lines(steps, brief.risk, brief.warnings)]
+        fix = brief.fix or ([FixStep(row.plan)] if row.plan_digest else [])
+        lines = fix_lines(steps, "", ()) if steps else fix_lines(fix, brief.risk, brief.warnings)
+        about = [_heading(row), *lines]
         if row.plan_digest:
             about.append(f"Digest   {row.plan_digest[:32]}")
         self.confirm(

@@ -44,9 +44,12 @@ def can_refuse(state: ScreenState) -> bool:
 def can_undo(state: ScreenState) -> bool:
     """Check whether the operator can request an undo of the displayed incident's plan.
 
-    That is possible once a quorum of agents has signed the plan, because it may have been executed.
+    That is possible if a step that has an undo has run. An older engine does not report that, so
+    any plan that a quorum of agents has signed then counts.
     """
     incident = state.incident
+    if incident is not None and incident.undo is not None:
+        return bool(incident.undo)
     return incident is not None and bool(incident.certificate) and bool(incident.plan_digest)
 
 
@@ -103,4 +106,15 @@ def describe_plan(shown: IncidentRow) -> list[str]:
             f"{', '.join(shown.blast_radius) or 'no other service'}"
         ),
         f"digest     {shown.plan_digest[:32] or 'none'}",
+    ]
+
+
+def describe_undo(shown: IncidentRow) -> list[str]:
+    """Return the lines that describe the undo of an incident's plan in a confirmation dialog."""
+    if not shown.undo:
+        return describe_plan(shown)
+    return [
+        f"incident   {shown.key}, version {shown.version}",
+        *(f"undo       {it.text}{f': {it.command}' if it.command else ''}" for it in shown.undo),
+        f"digest     {shown.plan_digest[:32]}",
     ]

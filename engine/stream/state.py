@@ -12,7 +12,7 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.stream.briefs import IncidentBrief
+from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.findings import ShownFinding, statement_of
 
 PROBE_SOURCE = "promise to users"
@@ -195,6 +195,8 @@ class IncidentRow(StreamRow, frozen=True):
     """The incident's text for the person on call. Null if not reported."""
     approval_notice: str | None = None
     """The entry of ``ScreenState.notices`` that asks to approve this plan. Null if there is none."""
+    undo: tuple[FixStep, ...] | None = None
+    """The steps that an undo of this plan would run now. Empty if none; null if not reported."""
 
 
 class LedgerRow(StreamRow, frozen=True):

@@ -9,6 +9,7 @@ from textual.filter import Monochrome
 from controlroom.console.app import ConsoleApp
 from controlroom.console.modals import ChoiceDialog, Details
 from controlroom.console.panel import Panel
+from controlroom.shared.command_rules import can_undo
 from controlroom.shared.incidents import incidents_of
 from engine.core.codec import encode
 from engine.core.types import (
@@ -241,6 +242,17 @@ async def test_an_undo_names_its_action_when_the_brief_shows_no_fix(stage: Stage
         await press(pilot, "u")
 
         await until(lambda: "Undo this action?" in words(app) and row.plan in words(app))
+
+
+async def test_an_undo_shows_the_exact_command_of_the_undo(stage: Stage) -> None:
+    undo = (FixStep("Reverse it", "flag on", "vm"),)
+    row = replace(other(2), certificate="ab" * 32, brief=BRIEF, undo=undo)
+    assert not can_undo(with_incidents(replace(row, undo=())))
+    async with stage.both(with_incidents(row)) as (_, app, pilot):
+        await until(lambda: BRIEF.headline in text_of(app, "brief"))
+        await press(pilot, "u")
+
+        await until(lambda: "Undo this action?" in words(app) and "flag on" in words(app))
 
 
 @pytest.mark.parametrize(("key", "text"), [("a", IF_UNANSWERED), ("r", IF_REJECTED)])

@@ -117,7 +117,7 @@ class WindowCommandSender(QObject):
         question = ConfirmDialog(
             self._ground,
             title,
-            command_rules.describe_plan(row),
+            (command_rules.describe_undo if what == "undo" else command_rules.describe_plan)(row),
             lambda live: command_rules.stale_reason(shown, live),
         )
         self.ask(

@@ -4,6 +4,7 @@ from copy import deepcopy
 
 from msgspec.structs import replace
 
+from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine.closing import (
@@ -33,6 +34,7 @@ from engine.core.types import (
     IncidentWorsened,
     OutcomeKind,
     RedeployRelease,
+    Repair,
     RevertChange,
     RollBack,
     StepExecuted,
@@ -164,6 +166,26 @@ def attempt_to_undo(state: MachineState, incident: IncidentLifecycleState) -> At
     return next(acted, incident.attempt) if state.has_revision(4) else incident.attempt
 
 
+def _awaits_undo(state: MachineState, incident: IncidentLifecycleState, attempt: Attempt) -> bool:
+    """Check whether ``attempt`` has a result and no undo yet, and the incident accepts an undo."""
+    if incident.status.is_closed:
+        is_requested = not attempt.undo_orders.keys().isdisjoint(state.genesis.operators)
+        is_possible = state.closes_itself(incident.key) and not is_requested
+    else:
+        is_possible = incident.status in _UNDOABLE
+    return is_possible and bool(attempt.outcomes) and not attempt.undo_outcomes
+
+
+def actions_to_undo(state: MachineState, incident: IncidentLifecycleState) -> tuple[Repair, ...]:
+    """Return the undo steps that would run if an operator requested an undo now."""
+    attempt = attempt_to_undo(state, incident)
+    if attempt.certificate is None or not _awaits_undo(state, incident, attempt):
+        return ()
+    steps = enumerate(attempt.certificate.plan.actions)
+    ran = {step for step, it in attempt.outcomes.items() if it is not OutcomeKind.NOT_DONE}
+    return undo_of(tuple(action for step, action in steps if step in ran))
+
+
 def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
     """Apply an operator's request to undo the newest action of an incident."""
     incident = docket.incidents.get(operation.incident)
@@ -173,14 +195,13 @@ def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
     certificate = attempt.certificate
     if certificate is None or certificate.body.plan != operation.plan:
         raise OperationIgnored("this plan was not certified in the current attempt")
-    is_closed = incident.status.is_closed
-    is_requested = not attempt.undo_orders.keys().isdisjoint(docket.genesis.operators)
-    is_possible = not is_requested if is_closed else incident.status in _UNDOABLE
-    if not is_possible or not attempt.outcomes or attempt.undo_outcomes:
+    if not _awaits_undo(docket, incident, attempt):
         raise OperationIgnored("no action has run, or the undo has already started")
     if not certificate.plan.undo:
         raise OperationIgnored("this plan cannot be undone")
-    if is_closed:
+    if docket.has_revision(4) and not actions_to_undo(docket, incident):
+        raise OperationIgnored("no action has run that can be undone")
+    if incident.status.is_closed:
         incident = _declare_undo(docket, incident, attempt)
         attempt = incident.attempt
     attempt.undo_orders[docket.author] = docket.signed

@@ -6,7 +6,7 @@ from engine.agents.scope import causes_of, initial_services, joined_subjects
 from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
-from engine.consensus.state_machine.action_results import attempt_to_undo
+from engine.consensus.state_machine.action_results import actions_to_undo, attempt_to_undo
 from engine.consensus.state_machine.incident_opening import MAX_DECLARED, MAX_OPEN_INCIDENTS
 from engine.consensus.state_machine.state import (
     OPERATOR_OWNED_STATUSES,
@@ -24,7 +24,7 @@ from engine.incidents.views.blockers import blocking_reason
 from engine.incidents.views.commands import NO_BINDINGS
 from engine.incidents.views.commands import proposal_to_show as proposal_to_show
 from engine.incidents.views.operation_text import hypothesis_in_words
-from engine.incidents.views.plan_details import plan_details
+from engine.incidents.views.plan_details import plan_details, undo_steps
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.summary.builder import SummaryContext, build_summary
 from engine.notify.summary.formatting import broke, describe_problem
@@ -135,6 +135,8 @@ def incident_row(
     plan = proposal.plan if proposal is not None else None
     details = plan_details(plan, council, resources, window, now_ms) if plan else None
     line = details.line if details is not None else _waiting(incident, council, window, now_ms)
+    is_undo_target = proposal is not None and proposal is attempt_to_undo(council, incident).live
+    undo = actions_to_undo(council, incident) if is_undo_target else ()
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
@@ -169,6 +171,7 @@ def incident_row(
         else "",
         held=blocking_reason(incident, council),
         hurts_users=not incident.status.is_closed and affects_users(incident, council, failing),
+        undo=undo_steps(undo, council, resources),
     )
 
 

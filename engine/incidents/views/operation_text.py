@@ -189,13 +189,14 @@ def actions_in_words(plan: RemediationPlan) -> str:
 
 def plan_in_words(plan: RemediationPlan) -> str:
     """Describe a plan's actions, risk, undo steps and blast radius."""
-    undo = ", then ".join(map(_undo_in_words, plan.undo)) or "none"
+    undo = ", then ".join(map(undo_in_words, plan.undo)) or "none"
     reach = ", ".join(plan.reached) or "nothing else"
     reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
     return f"{actions_in_words(plan)}; {plan.risk} risk; undo {undo}; affects {reach}"
 
 
-def _undo_in_words(action: Repair) -> str:
+def undo_in_words(action: Repair) -> str:
+    """Describe one step of a plan's undo."""
     if isinstance(action, RevertChange):
         return f"apply change {short_change_id(action.change)} of {action.service} again"
     return action_in_words(action)

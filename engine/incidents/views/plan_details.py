@@ -10,6 +10,7 @@ import msgspec
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.types import RemediationPlan, Repair, RevertChange
 from engine.incidents.views.commands import describe_plan_commands
+from engine.incidents.views.operation_text import undo_in_words
 from engine.incidents.views.plan_warnings import specific_warnings
 from engine.incidents.views.step_commands import step_command
 from engine.incidents.views.undo_plans import describe_undo_plan
@@ -70,6 +71,22 @@ def plan_details(
         risk=f"{_risk_level(plan)}. {irreversible or 'This fix can be undone.'}",
         warnings=warnings,
         warning_line=" ".join(filter(None, (irreversible, *warnings))),
+    )
+
+
+def undo_steps(
+    actions: Iterable[Repair], machine: IncidentStateMachine, resources: Mapping[str, Binding]
+) -> tuple[FixStep, ...]:
+    """Describe the steps of an undo, with their commands, for the person who confirms it."""
+    return tuple(
+        FixStep(
+            capitalize_first(undo_in_words(it)),
+            f"restore the state {it.restored.hex()[:8]} of {it.service} from before the fix"
+            if isinstance(it, RevertChange)
+            else step_command(it, machine, resources),
+            _host_of(it, machine, resources, ENGINE_HOST),
+        )
+        for it in actions
     )
 
 

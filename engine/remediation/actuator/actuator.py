@@ -59,6 +59,7 @@ from engine.remediation.actuator.authorization import (
     execution_objection,
     is_operator_undo,
     steps_of,
+    undone_steps,
 )
 from engine.remediation.actuator.journal import (
     ActionJournal,
@@ -82,6 +83,7 @@ MAX_HELD = 64
 """Maximum number of blocked steps for which the reported reason is remembered."""
 MAX_REFUSALS = 64
 """Refused freezes and unfreezes that are remembered as logged."""
+NOTHING_TO_UNDO = "the action never ran, so there is nothing to undo"
 SPANS_SEVERAL_NODES = (
     "the plan's services are on several nodes, and no single executor can reach them all"
 )
@@ -318,6 +320,9 @@ class Actuator:
 
         Return None if the step may not run now, for example because automation is frozen.
         """
+        if (skipped := self._skipped_undo(key, order)) is not None:
+            self._journal.intend(key, order, self._clock.unix_ms(), self._clock.monotonic_ns())
+            return await self._finish(key, skipped)
         refusal = await self._prepare(action, order)
         # Checked after the snapshot, because a freeze may have arrived meanwhile.
         conditions = self._conditions(order)
@@ -334,6 +339,20 @@ class Actuator:
                 else await self._perform(key, action)
             )
         return await self._finish(key, report)
+
+    def _skipped_undo(self, key: ActionKey, order: ActionRequest) -> ExecutorReport | None:
+        """Return the report for an undo step whose action never ran, or None for any other step.
+
+        If other steps of the plan ran, the undo step counts as done, so that their undo follows.
+        """
+        if not key.undo:
+            return None
+        acted = [self._journal.may_have_acted(it) for it in undone_steps(order.certificate)]
+        if acted[key.step] or self._conditions(order).begun_ms is None:
+            return None  # The undo of a plan that has not begun is held back, since it may yet run.
+        if any(acted):
+            return ExecutorReport(OutcomeKind.DONE)
+        return ExecutorReport(OutcomeKind.NOT_DONE, None, NOTHING_TO_UNDO)
 
     async def _prepare(self, action: Repair, order: ActionRequest) -> str:
         """Save evidence before an action. Return why the executor refuses the plan, or an empty string."""
@@ -383,6 +402,8 @@ class Actuator:
             if entry.progress is StepProgress.FINISHED:
                 await self._report(entry.key, entry.report)
             return entry.report
+        if (skipped := self._skipped_undo(entry.key, entry.order)) is not None:
+            return await self._finish(entry.key, skipped)
         action = dict(steps_of(entry.order))[entry.key]
         with self._reported_if_slow(entry.key, entry.order):
             report = await self._observe(entry.key, action)

@@ -77,6 +77,13 @@ def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
     return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
 
 
+def undone_steps(certificate: Certificate) -> list[ActionKey]:
+    """Return, for each step of a plan's undo, the key of the plan step that it reverses."""
+    digest = certificate_digest(certificate.body)
+    steps = reversed(list(enumerate(certificate.plan.actions)))
+    return [ActionKey(digest, step) for step, it in steps if action_catalogue.undo_of((it,))]
+
+
 def authorization_objection(
     order: ActionRequest,
     constitutions: Sequence[Genesis],

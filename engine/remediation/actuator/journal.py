@@ -153,6 +153,13 @@ class ActionJournal:
         ).fetchone()
         return None if found is None else _entry(found)
 
+    def may_have_acted(self, key: ActionKey) -> bool:
+        """Check whether the step ``key`` was started and is not known to have had no effect."""
+        entry = self.entry(key)
+        return entry is not None and (
+            entry.report is None or entry.report.outcome is not OutcomeKind.NOT_DONE
+        )
+
     def unsettled(self) -> list[JournalEntry]:
         """Return the steps whose outcome is not in the ledger yet, oldest first."""
         rows = self._db.execute(
@@ -181,8 +188,9 @@ class ActionJournal:
         services = sorted({action.service for _, action in steps_of(order)})
         marks = ",".join("?" * len(services))
         (changes,) = self._one(
-            f"SELECT COUNT(*) FROM steps WHERE certificate!=? AND rowid>? AND service IN ({marks})",  # noqa: S608
-            *(name, newest or 0, *services),
+            "SELECT COUNT(*) FROM steps WHERE certificate!=? AND rowid>? AND outcome IS NOT ?"  # noqa: S608
+            f" AND service IN ({marks})",
+            *(name, newest or 0, OutcomeKind.NOT_DONE, *services),
         )
         (undo_steps,) = self._one("SELECT COUNT(*) FROM steps WHERE certificate=? AND undo=1", name)
         (attempt,) = self._one(

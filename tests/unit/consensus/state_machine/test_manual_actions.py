@@ -26,6 +26,7 @@ from engine.incidents.views.plan_details import plan_details
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.summary.builder import build_summary
 from engine.notify.summary.requested_plans import manual_action_result
+from engine.stream.state import IncidentRow
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
@@ -225,3 +226,36 @@ def test_an_operators_undo_is_not_reported_as_a_failure_that_got_worse(
 
     (action,) = build_summary(harness.incident, harness.council).deeds
     assert (action.helped, action.why) == (False, reason)
+
+
+def after_refused_rollback(harness: ClusterHarness) -> ClusterHarness:
+    harness.say(OPERATOR, requested(harness, roll_back(), ""))
+    harness.accept(*AGENTS[:4])
+    harness.certify()
+    harness.act(OutcomeKind.NOT_DONE)
+    return harness
+
+
+def row_of(harness: ClusterHarness) -> IncidentRow:
+    machine = harness.council
+    return incident_row(harness.incident, harness.attempt.live, machine, IncidentTimelines(machine))
+
+
+def test_an_action_that_never_ran_cannot_be_undone() -> None:
+    harness = after_refused_rollback(ClusterHarness(key=OF_PAYMENTS))
+
+    assert "no action has run" in harness.ignored(OPERATOR, undo_of_rollback(harness))
+
+
+def test_an_undo_is_offered_only_for_an_action_that_ran_and_has_one() -> None:
+    restarted = ClusterHarness()
+    restarted.run_to_acted(restart())
+    undone = after_manual_rollback()
+    (step,) = row_of(undone).undo or ()
+    undone.say(OPERATOR, undo_of_rollback(undone))
+    refused = map(
+        after_refused_rollback, (ClusterHarness(key=OF_PAYMENTS), on_format_4_3(OF_PAYMENTS))
+    )
+
+    assert "payments" in step.text
+    assert [row_of(it).undo for it in (restarted, undone, *refused)] == [()] * 4

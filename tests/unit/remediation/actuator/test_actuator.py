@@ -470,6 +470,57 @@ async def test_what_was_not_done_is_not_undone(machine: Machine) -> None:
     assert not machine.shop.effects
 
 
+def worsened(machine: Machine, certificate: Certificate) -> ActionRequest:
+    report = IncidentWorsened(CHECKOUT, certificate.body.attempt)
+    return ActionRequest(certificate, tuple(machine.harness.sign(it, report)[1] for it in AGENTS))
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+async def test_a_refused_step_is_not_undone(machine: Machine, crashes: bool) -> None:
+    certificate = certify(machine.harness, good_roll_back())
+    machine.shop.running[PAYMENTS] = msgspec.structs.replace(FIRST, pid=1)
+    await machine.obey(ActionRequest(certificate))
+    undo = worsened(machine, certificate)
+    if crashes:
+        key = ActionKey(certificate_digest(certificate.body), 0, undo=True)
+        machine.journal.intend(key, undo, machine.clock.now_ms, 0)
+        await machine.restart()
+
+    await machine.obey(undo)
+
+    assert not machine.shop.effects
+    assert machine.council.outcomes[1:] == [("UndoStepExecuted", 0, OutcomeKind.NOT_DONE)]
+
+
+@pytest.mark.parametrize("refused", [1, 2])
+async def test_only_the_steps_that_ran_are_undone(machine: Machine, refused: int) -> None:
+    (action,) = good_roll_back().actions
+    other = msgspec.structs.replace(action, service=CATALOG)
+    stale = msgspec.structs.replace(other, generation=msgspec.structs.replace(FIRST, pid=1))
+    # A restart has no undo. If the restart is refused, the rollback after it never starts.
+    between = [RestartService(CATALOG, stale.generation)] if refused == 2 else []
+    plan = plan_of(action, *between, stale, service=PAYMENTS)
+    certificate = certify(machine.harness, plan)
+    await machine.obey(ActionRequest(certificate))
+
+    await machine.obey(worsened(machine, certificate))
+
+    assert [(it.undo, it.step) for it in machine.shop.effects] == [(False, 0), (True, 1)]
+    assert machine.shop.running[CATALOG] == FIRST
+    assert machine.shop.running[PAYMENTS].release == FIRST.release
+
+
+async def test_a_refused_later_action_does_not_block_an_undo(machine: Machine) -> None:
+    order = await acted_roll_back(machine)
+    machine.harness.elapse(IncidentStep.RECOVER)
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    assert machine.council.outcomes[-1] == ("StepExecuted", 0, OutcomeKind.NOT_DONE)
+
+    await machine.obey(worsened(machine, order.certificate))
+
+    assert machine.shop.running[PAYMENTS].release == FIRST.release
+
+
 async def test_what_is_being_undone_is_not_done_again(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     machine.harness.worsen()
