@@ -173,7 +173,8 @@ def headline(report: BacktestReport) -> list[str]:
         ),
         (
             f"Incident Commander would have paged you for {called}, and recorded {noted} "
-            "without a page."
+            "without a page. This is an estimate: live monitoring has other thresholds, and does "
+            "not learn daily routines."
         ),
         _describe_lead_time(report),
         false_alarms,
