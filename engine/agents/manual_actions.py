@@ -19,6 +19,7 @@ from engine.agents.repair_planning import SHED_S, rollback_actions
 from engine.agents.stopped_services import manual_stop_ms
 from engine.agents.suppression import is_stopped
 from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.action_catalogue import marked_manual
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.machine_state import OperationIgnored
 from engine.consensus.state_machine.plan_requests import require_permitted_plan
@@ -55,9 +56,17 @@ class OfferedPlans(NamedTuple):
 
 
 def offered_plans(
-    service: str, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+    service: str,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+    *,
+    by_operator: bool = True,
 ) -> OfferedPlans:
-    """Return the plans that the ledger and the agents would accept from an operator now."""
+    """Return the plans that the ledger and the agents would accept from an operator now.
+
+    Without ``by_operator``, the plans are for an API client, whose commands need their finding.
+    """
     catalogue, name = machine.law.catalogue, ServiceName(service)
     if not catalogue.allows(PlanRequested):
         return OfferedPlans(
@@ -69,8 +78,13 @@ def offered_plans(
     not_after_ms = now_ms + machine.rules.spans.of(Policy.ASK) * 9 // 10
     plans, reasons = [], []
     for action in possible_actions(name, window, now_ms):
+        is_manual = by_operator and machine.has_revision(4)
         plan = action_catalogue.plan(
-            (action,), no_hypothesis(name), machine.manifest, not_after_ms, catalogue
+            (marked_manual(action, is_manual=is_manual),),
+            no_hypothesis(name),
+            machine.manifest,
+            not_after_ms,
+            catalogue,
         )
         try:
             require_permitted_plan(machine, plan)
@@ -155,7 +169,8 @@ def _has_current_target(action: Repair, window: SlidingWindow, now_ms: int) -> b
                 and not RevertRemedy().is_outdated(action, window, now_ms)
             )
         case _:
-            return action in possible_actions(action.service, window, now_ms)
+            unmarked = marked_manual(action, is_manual=False)
+            return unmarked in possible_actions(action.service, window, now_ms)
 
 
 def _held(service: ServiceName, window: SlidingWindow) -> str:

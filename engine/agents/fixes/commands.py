@@ -51,6 +51,8 @@ class CommandRemedy(Remedy):
         bound = _bound(action, view.machine.manifest)
         if bound is None or not isinstance(action, RunCommand) or _has_run(action.name, view):
             return AssessmentVerdict.REJECT
+        if action.is_manual:
+            return AssessmentVerdict.REJECT  # Only an operator's request may skip the trigger.
         own = _action_for(*bound, view)
         if own is None:
             # The finding or alert may not have reached this agent yet.

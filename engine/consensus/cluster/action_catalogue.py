@@ -84,6 +84,11 @@ def _risk_of_one(action: Repair, manifest: Manifest, catalogue: Catalogue) -> Ri
     return rule.risk_if_stateful if spec is None or spec.stateful else rule.risk
 
 
+def marked_manual(action: Repair, *, is_manual: bool) -> Repair:
+    """Return a user-defined action with the given ``is_manual``, and any other action unchanged."""
+    return replace(action, is_manual=is_manual) if isinstance(action, RunCommand) else action
+
+
 def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
     """Return the actions that undo ``actions``, in reverse order. Actions without an undo are skipped."""
     undo: list[Repair] = []

@@ -7,6 +7,7 @@ from engine.core.types import (
     MAX_TEXT,
     CatalogueUpgraded,
     FaultKind,
+    RunCommand,
     SignalKind,
     SourceKind,
     Value,
@@ -61,6 +62,8 @@ def version_of(value: object) -> tuple[int, int]:
             return (_SINCE.get(value, 1), 0)
         case SourceKind.CHECK if isinstance(value, SourceKind):
             return (4, 1)
+        case RunCommand(is_manual=True):
+            return (4, 4)
         case tuple():
             return max(map(version_of, value), default=(1, 0))
         case Value():

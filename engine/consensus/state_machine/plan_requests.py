@@ -28,6 +28,7 @@ from engine.core.types import (
     PlanRequested,
     Policy,
     RemediationPlan,
+    RunCommand,
 )
 
 MAX_PENDING_REQUESTS = 3
@@ -42,6 +43,9 @@ def apply_plan_request(state: MachineState, operation: PlanRequested) -> None:
     """Validate a requested plan and put it to the vote, now or once the agents have given up."""
     is_operator = state.author in state.genesis.operators
     require_permitted_plan(state, operation.plan)
+    is_manual = any(isinstance(it, RunCommand) and it.is_manual for it in operation.plan.actions)
+    if is_manual and not is_operator:
+        raise OperationIgnored("only an operator can run a command without its finding")
     if len(operation.rationale) not in (0, 32):
         raise OperationIgnored("the rationale must be a digest")
     pending = [it for it in state.pending_requests if it.is_from_operator == is_operator]

@@ -128,4 +128,4 @@ def require_not_repeated(
 
 def action_digest(action: Repair) -> Digest:
     """Return the digest of an action, including the process instance that it targets."""
-    return digest_of("action", encode(action))
+    return digest_of("action", encode(action_catalogue.marked_manual(action, is_manual=False)))

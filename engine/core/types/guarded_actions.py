@@ -128,6 +128,8 @@ class RunCommand(Grown, frozen=True, tag="run-command"):
     """Whether to run the binding's undo command."""
     is_relayed: bool = False
     """Whether the agents know the alert only from the shared relay. The action then needs approval."""
+    is_manual: bool = False
+    """Whether an operator requested the command, which then needs no finding. From format 4.4 on."""
 
 
 GuardedAction = (

@@ -30,7 +30,7 @@ def prepare_plan(
         Malformed: No open incident or not exactly one action matches. The message lists the choices.
     """
     incident = _find_incident(query, machine)
-    offered = offered_plans(query.service, machine, window, now_ms)
+    offered = offered_plans(query.service, machine, window, now_ms, by_operator=False)
     if not offered.plans:
         raise Malformed(f"no action is possible: {offered.reason}")
     wanted = _words(query.choice)

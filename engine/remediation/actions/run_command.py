@@ -33,7 +33,7 @@ class RunCommandHandler(ActionHandler[RunCommand]):
         self._report = report
 
     async def dry_run(self, action: RunCommand) -> tuple[str, ...]:
-        """Check the digest, the command's file, the limit, and that the finding has not ended."""
+        """Check the digest, the command's file, the limit, and that a needed finding is active."""
         found = self._settings(action)
         argv = found.undo if action.is_undo else found.run
         if objection := objection_to(argv):
@@ -42,8 +42,9 @@ class RunCommandHandler(ActionHandler[RunCommand]):
             raise ActionRefusedError(
                 f"the action {found.name} has reached its limit of {found.per_hour} per hour"
             )
-        if not action.is_undo and self._has_cleared(found, action.service):
-            raise ActionRefusedError(f"the finding {found.finding} has ended")
+        needs_finding = not (action.is_undo or action.is_manual)
+        if needs_finding and self._has_cleared(found, action.service):
+            raise ActionRefusedError(f"the finding {found.finding} is not active")
         return (shlex.join(argv),)
 
     async def apply(self, action: RunCommand, context: ActionContext) -> str:

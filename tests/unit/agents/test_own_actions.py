@@ -1,23 +1,29 @@
 """Five agents propose and assess users' commands, starts of stopped services and worker restarts."""
 
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 from engine.agents.fixes import planning
 from engine.agents.fixes.remedy import IncidentView
+from engine.agents.manual_actions import offered_plans
 from engine.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER, UNCONSUMED
-from engine.checks.model import CheckedObject, FindingSeverity
+from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.config.loader import EngineSettings, with_bindings
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.operation_sizes import version_of
+from engine.consensus.state_machine.planning import action_digest
+from engine.core.clock import SystemClock
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
     Hypothesis,
+    PlanRequested,
     Policy,
     RemediationPlan,
     Repair,
@@ -30,11 +36,15 @@ from engine.incidents.views.commands import describe_plan_commands
 from engine.notify.summary.builder import build_summary
 from engine.notify.summary.formatting import describe_problem
 from engine.notify.summary.guarded_phrases import irreversibility_warning
+from engine.remediation.actions.action_log import ActionLog
+from engine.remediation.actions.run_command import RunCommandHandler
 from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.user_actions import BindingsWithActions, UserAction
 from engine.telemetry.records import label_digests
 from engine.telemetry.samples import AlertObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site
+from tests.unit.agents.test_manual_actions import BOT, request, run_until, with_client
 
 FLAG = ("/usr/local/bin/flag", "off", "two words")
 ON_ALERT = UserAction("flag-off", FLAG, WEB, alert="SlowSearch", labels={"tier": "1"})
@@ -108,6 +118,48 @@ def test_an_alert_runs_its_command_after_approval_and_the_command_earns_trust(
     for other in ({"binding": edited}, {"is_relayed": True}):
         changed = replace(plan, actions=(replace(plan.actions[0], **other),))
         assert site.council.mode(changed) is Policy.ASK
+
+
+def offered_command(site: Site, *, by_operator: bool = True) -> RemediationPlan:
+    offered = offered_plans(
+        WEB, site.council, site.windows[0], site.now_ms, by_operator=by_operator
+    )
+    return next(it for it in offered.plans if isinstance(it.actions[0], RunCommand))
+
+
+async def test_only_an_operators_command_runs_without_its_finding(tmp_path: Path) -> None:
+    action = replace(ON_FINDING, run=("/bin/true",))
+    site = site_with(action)
+    site.run(5)
+    healthy = CheckReport(
+        at_ms=1, collectors=(CollectorStatus(name="queues", checks=(action.finding,), ran_ms=1),)
+    )
+    handler = RunCommandHandler(
+        [action], ActionLog(tmp_path / "log", SystemClock()), lambda: healthy
+    )
+    (proposed,) = offered_command(site, by_operator=False).actions
+
+    request(site, offered_command(site))
+    run_until(site, IncidentStatus.CERTIFIED, 10)
+
+    assert await handler.dry_run(site.harness.attempt.certificate.plan.actions[0]) == ("/bin/true",)
+    assert site.harness.incident.tried == {action_digest(proposed): 1}
+    with pytest.raises(ActionRefusedError, match="is not active"):
+        await handler.dry_run(proposed)
+
+
+def test_no_agent_or_api_client_can_mark_a_command_as_manual() -> None:
+    site = with_client(site_with(ON_ALERT))
+    alert(site)
+    site.run(20)
+    manual = offered_command(site)
+    key = site.incidents[-1].key
+
+    assert verdict(site, manual.actions[0], FaultKind.ERRORS) is AssessmentVerdict.REJECT
+    assert "only an operator" in site.harness.ignored(
+        BOT, PlanRequested(site.harness.command(), key, manual)
+    )
+    assert version_of(manual) == (4, 4)
 
 
 def test_a_relayed_alert_gets_a_plan_that_always_needs_approval() -> None:
