@@ -14,6 +14,7 @@ import msgspec
 from engine.agents.change_suspects import sharing_suspected_release
 from engine.agents.finding_anomalies import VISITORS
 from engine.agents.incident_findings import IncidentFindings
+from engine.agents.logged_causes import find_cause_line
 from engine.agents.recovery import is_external_caller
 from engine.agents.scope import (
     IncidentScope,
@@ -104,6 +105,7 @@ class SymptomAttributor:
                 scope = scope._replace(causes=frozenset())
             explained = _explained_signals(within, scope, known.places, manifest)
             explained |= self.findings.signals_of(incident)
+            explained |= self._logs_of_same_disk(incident, anomalies, now.unix_ms)
             callers = {it[0] for it in known.places if is_external_caller(it[0], manifest)}
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
@@ -113,6 +115,31 @@ class SymptomAttributor:
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
         """Check whether ``anomaly`` was attributed to ``incident`` in the latest update (``look()``)."""
         return anomaly.signal in self._explained.get(incident.key, ())
+
+    def _logs_of_same_disk(
+        self, incident: IncidentLifecycleState, anomalies: Sequence[Anomaly], now_ms: int
+    ) -> set[SignalId]:
+        """Return the log signals of services that report the fault of the incident's filesystem.
+
+        A finding names only the services that keep a file open there, but any service on the
+        machine may write to it. If another filesystem has the same fault, the log may mean that one.
+        """
+        cause, window = self.findings.cause_of(incident), self._window
+        if cause is None or cause.finding.recorded.object.kind != "mount":
+            return set()
+        check, mount = cause.finding.check, cause.finding.recorded.object
+        alike = (it.recorded.object for it in window.checks.current(now_ms) if it.check == check)
+        if not check.cause or any(it != mount and it.node == mount.node for it in alike):
+            return set()
+        local = {it.name for it in self._council.manifest.service if it.place == mount.node}
+        return {
+            it.signal
+            for it in anomalies
+            if it.signal.kind is SignalKind.LOGS
+            and it.signal.service in local
+            and (line := find_cause_line(window, it.signal.service, now_ms)) is not None
+            and line.cause == check.cause
+        }
 
     def _sharing_release(
         self, incident: IncidentLifecycleState, scope: IncidentScope
