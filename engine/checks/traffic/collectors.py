@@ -438,6 +438,12 @@ class TrafficCollector(Collector):
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"
+            files = (it.source for it in logs if isinstance(it.source, AccessLogFiles))
+            if full := next(filter(None, (it.path_on_full_disk() for it in files)), ""):
+                error = (
+                    f"The access log {full} is on a full filesystem, so requests are missing "
+                    "from the counts. Free space on that filesystem."
+                )
             if not error and found.server and not self._has_log(name):
                 error, permission = _missing_log(name, found, once=context.once)
             if error:

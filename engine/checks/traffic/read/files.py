@@ -66,6 +66,13 @@ class OpenFile:
         """Whether the file no longer has a name."""
         return os.fstat(self._descriptor).st_nlink == 0
 
+    def is_disk_full(self) -> bool:
+        """Check whether the file's filesystem has no space left for users other than root."""
+        with suppress(OSError):
+            space = os.fstatvfs(self._descriptor)
+            return space.f_blocks > 0 and space.f_bavail == 0
+        return False
+
     def has_moved(self) -> bool:
         """Check whether the writer has closed the file, or its path now names another file."""
         with suppress(OSError):
@@ -124,6 +131,10 @@ class AccessLogFiles:
     def has_moved(self) -> bool:
         """Check whether a file was rotated or closed, so that the log must be searched again."""
         return any(it.has_moved() for it in self._open.values())
+
+    def path_on_full_disk(self) -> str:
+        """Return the path of a file to which no lines can be added for lack of space, or ""."""
+        return next((it.file.path for it in self._open.values() if it.is_disk_full()), "")
 
     def follow(self, files: list[WrittenFile]) -> None:
         """Follow exactly ``files``. A new file is read from its start.

@@ -1,5 +1,6 @@
 """Finding and following the access log that a real process has open."""
 
+import os
 import socket
 import subprocess
 import sys
@@ -137,3 +138,18 @@ def test_an_address_is_attributed_to_the_process_that_listens_there() -> None:
     assert resolve_upstream("api@docker", proxy, services, listeners) == Upstream("api")
     container = Listener("api", "shop-api-2", "net:[7]", frozenset({"172.18.0.5", "127.0.0.1"}))
     assert resolve_upstream("172.18.0.5:80", proxy, services, [container]).replica == "shop-api-2"
+
+
+def test_a_log_on_a_full_filesystem_is_reported_as_incomplete(
+    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = tmp_path / "site.log"
+    log.write_text(line())
+    server.reopen(log)
+    assert not server.collect().unavailable
+    with monkeypatch.context() as patch:
+        full = os.statvfs_result((4_096, 4_096, 100, 5, 0, 100, 50, 50, 0, 255))
+        patch.setattr(os, "fstatvfs", lambda _: full)
+        (status,) = server.collect().unavailable
+    assert f"{log} is on a full filesystem" in status.error
+    assert not server.collect().unavailable
