@@ -4,6 +4,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
 from engine.stream.state import PROBE_SOURCE, Health, ScreenState
+from engine.stream.uncounted_requests import why_uncounted
 
 __all__ = ["UserFacingHealth", "user_facing_health"]
 
@@ -63,6 +64,8 @@ def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
             )  # The probe's successes are inconclusive.
         if row.health is Health.OK and _are_requests_failing(state, row.callee):
             return UserFacingHealth(Health.WARN, "some requests fail", asked=row.callee)
+        if row.health is Health.OK and why_uncounted(state):
+            return UserFacingHealth(Health.UNKNOWN, "requests are not counted", asked=row.callee)
         return UserFacingHealth(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
     is_counted = any(it.caller not in state.services for it in state.links.values())
     if state.slo is not None or is_counted or not state.sources:

@@ -19,6 +19,7 @@ from engine.remediation.resources.bindings import Binding
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange
 from engine.stream.state import Health, IncidentRow, ScreenState, TrendRow
+from engine.stream.uncounted_requests import why_uncounted
 from engine.telemetry.sliding_window import SlidingWindow
 
 RECENT_MS = 60_000
@@ -47,6 +48,8 @@ class BriefWriter:
         self._host = host
         self._built: dict[str, tuple[object, IncidentRow]] = {}
         """By incident key, the inputs of the newest brief, and the row with that brief."""
+        self._closed_ms = 0
+        """When the most recently closed incident ended."""
         self.evidence: Mapping[str, str] = {}
         """By incident key, a sentence from a snapshot of evidence."""
         self.proposal_texts: Mapping[bytes, str] = {}
@@ -59,6 +62,8 @@ class BriefWriter:
             self._built.clear()
             return state
         earlier, self._built = self._built, {}
+        rows = filter(None, (state.incident, *state.beside.values()))
+        self._closed_ms = max(self._closed_ms, *(it.closed_ms or 0 for it in rows))
 
         def completed(row: IncidentRow) -> IncidentRow:
             incident = self._machine.incidents.get(IncidentKey(row.key))
@@ -125,16 +130,21 @@ class BriefWriter:
             observations=tuple(filter(None, (self.evidence.get(row.key), *checks))),
             proposal_texts=self.proposal_texts,
             impact_service=charted,
-            recent_errors_permille=_recent_errors_permille(state.trends.get(charted)),
+            recent_errors_permille=_recent_errors_permille(
+                state.trends.get(charted), min(self._closed_ms, summary.since_ms or now_ms)
+            ),
+            why_uncounted=why_uncounted(state),
             measures_users=_measures_users(state),
         )
         return incident_brief(incident, machine, summary, context)
 
 
-def _recent_errors_permille(trend: TrendRow | None) -> int:
+def _recent_errors_permille(trend: TrendRow | None, since_ms: int) -> int:
+    """Return the highest share of errors in the last minute's intervals that began after ``since_ms``."""
     if trend is None or trend.is_probe:
         return 0
-    return max(0, *trend.errors_permille[-RECENT_MS // trend.step_ms :], 0)
+    steps = min(-(-RECENT_MS // trend.step_ms), (trend.end_ms - since_ms) // trend.step_ms)
+    return max(0, *trend.errors_permille[-steps:], 0) if steps > 0 else 0
 
 
 def _measures_users(state: ScreenState) -> bool:

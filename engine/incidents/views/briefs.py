@@ -86,6 +86,8 @@ class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
     impact_service: str = ""
     recent_errors_permille: int = 0
     """The highest share of failed requests to ``impact_service`` in the last minute."""
+    why_uncounted: str = ""
+    """Why the request counts are incomplete, if they are."""
     measures_users: bool = True
     """Whether any probe or request count would show that user requests fail."""
 
@@ -168,6 +170,8 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
             return capitalize_first(f"{losses}{lasted}")
         text = "; ".join(filter(None, (impact, losses if felt.failed or not impact else "")))
         return capitalize_first(text or "the impact on users was not measured")
+    if not impact and context.why_uncounted:
+        return f"Unknown: {context.why_uncounted}"
     if not impact and not context.measures_users:
         return "Unknown: no probe or request count measures what users experience"
     if not impact:

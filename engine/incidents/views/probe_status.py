@@ -26,6 +26,8 @@ MAX_SUCCESS_AGE_MS = 120_000
 """Maximum age of a success that still counts as current. Probes run several times a minute."""
 MAX_AGENT_RESULTS = 32
 """Maximum number of agent probe results kept. During a failure each agent probes every few seconds."""
+REQUESTS_SPAN_MS, MIN_FAILED_REQUESTS, MIN_FAILED_SHARE = 15_000, 3, 0.02
+"""Users were not healthy if this many of their requests, and this share, failed within the span."""
 _HEALTH = {
     HEALTHY: Health.OK,
     SLOW: Health.WARN,
@@ -93,6 +95,9 @@ class UserProbeTracker:
             known, known_ms = self._since.get(link, (None, 0))
             if known is health:
                 since_ms = min(known_ms, now_ms)
+            if health is Health.OK:
+                # The probe requests one URL, so it may have succeeded while other routes failed.
+                since_ms = max(since_ms, _requests_failed_ms(window, link[1], now_ms))
             self._since[link] = health, since_ms
             found[key] = replace(
                 found[key],
@@ -144,6 +149,16 @@ class UserProbeTracker:
         self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)
         own = recent_streak(series, 0, now_ms)
         return (SLOW, own.asked_ms) if own.late else (HEALTHY, answers[-1].at_ms)
+
+
+def _requests_failed_ms(window: SlidingWindow, service: str, now_ms: int) -> int:
+    """Return when a request to ``service`` last failed, or 0 unless many have failed recently."""
+    recent = window.checks.requests.since(now_ms - REQUESTS_SPAN_MS)
+    steps = [it for it in recent if it.is_entry and service in (it.service, it.upstream)]
+    failed, requests = sum(it.failed for it in steps), sum(it.requests for it in steps)
+    if failed < max(MIN_FAILED_REQUESTS, MIN_FAILED_SHARE * requests):
+        return 0
+    return max(it.at_ms for it in steps if it.failed)
 
 
 def _agreeing_results(answers: Iterable[_LatestProbe], enough: int) -> list[_LatestProbe]:
