@@ -64,6 +64,9 @@ class IncidentLogs:
         self._retry_ms = 0
         self._opened_ms: dict[str, int] = {}
         """When this engine first saw each incident."""
+        self._earliest_ms: dict[str, int] = {}
+        """For each incident, when the one before it closed. Older lines belong to that one."""
+        self._closed, self._closed_ms = council.closed, 0
 
     def add(self, service: str, level: str, template: str, text: str, stack: str) -> None:
         """Record a log line that the engine has just read, as a possible example of its log template."""
@@ -106,8 +109,12 @@ class IncidentLogs:
         self._selected = {key: it for key, it in self._selected.items() if key in keys}
         self._unsaved = {key: it for key, it in self._unsaved.items() if key[0] in keys}
         self._opened_ms = {key: it for key, it in self._opened_ms.items() if key in keys}
+        self._earliest_ms = {key: it for key, it in self._earliest_ms.items() if key in keys}
         now_ms = self._clock.unix_ms()
+        if self._closed != self._council.closed:
+            self._closed, self._closed_ms = self._council.closed, now_ms
         for incident in self._council.open_incidents:
+            self._earliest_ms.setdefault(incident.key, self._closed_ms)
             self._opened_ms.setdefault(incident.key, now_ms)
             if incident.key not in self._selected:
                 stored = read_examples(self._path, incident.key)
@@ -138,9 +145,10 @@ class IncidentLogs:
         if (quoted is not None and self._is_current(quoted)) or len(selected) >= MAX_PER_INCIDENT:
             return
         new_since_ms = self._opened_ms[incident.key] - LEAD_MS
+        since_ms = max(now_ms - CURRENT_MS, self._earliest_ms[incident.key])
         for service, is_evidence in _relevant_logs(incident).items():
             template = self._recent.newest_error(
-                service, now_ms - CURRENT_MS, new_since_ms, only_new=not is_evidence
+                service, since_ms, new_since_ms, only_new=not is_evidence
             )
             example = self._recent.example(service, template)
             if example is not None:

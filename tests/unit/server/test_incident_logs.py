@@ -14,7 +14,9 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
+    IncidentClosedManually,
     IncidentStep,
+    ManualResolution,
     ServiceName,
     SignalId,
     SignalKind,
@@ -34,7 +36,7 @@ from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
 from engine.telemetry.log_examples import LogExample
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
 from tests.console_text import incident_text
 from tests.unit.incidents.postmortem.incident_ledgers import write_ledger
 from tests.unit.notify.notifier_harness import VirtualClock
@@ -317,3 +319,21 @@ def test_a_current_error_replaces_a_cited_line_that_is_no_longer_logged(tmp_path
 
     assert "TypeError" in facts[LOG_LINE]
     assert OLD_LOG_LINE not in facts
+
+
+def test_a_line_from_before_the_previous_incident_closed_is_not_quoted(tmp_path: Path) -> None:
+    with scene(tmp_path, NGINX, "directive") as it:
+        harness = it.harness
+        assert LOG_LINE in it.facts()
+        it.clock.now_ms += 5_000
+        version, how = harness.incident.version, ManualResolution.MENDED
+        harness.say(OPERATOR, IncidentClosedManually(harness.command(), harness.key, version, how))
+        assert not harness.council.open_incidents
+        it.logs.in_situation(EngineStatusReport(it.clock.now_ms, "shop", "ab", 0))
+        it.clock.now_ms += 5_000
+        harness.key = harness.council.next_key(harness.incident.subject)
+        harness.open()
+        harness.say(DIAGNOSIS, replace(diagnosed(FaultKind.ERRORS, 950, ""), incident=harness.key))
+        assert LOG_LINE not in it.facts()
+        it.log(NGINX)
+        assert LOG_LINE in it.facts()
