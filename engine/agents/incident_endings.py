@@ -32,6 +32,8 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 RELAPSE_MS = 5_000
 """Time for a fault that is back to show in the log or status of its service, once requests fail."""
+FLICKER_MS = 10_000
+"""A recovery that only old evidence hides still counts after an interruption this short."""
 
 
 class _ClearedCause(msgspec.Struct):
@@ -68,6 +70,8 @@ class IncidentEndings:
         self._findings = findings
         self._cleared: dict[IncidentKey, _ClearedCause] = {}
         self._recoveries: dict[IncidentKey, _Recovery] = {}
+        self._clean_ms: dict[IncidentKey, int] = {}
+        """When the data since each incident's fix last showed no failure."""
 
     def has_ended(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether ``incident`` has ended, by the data after ``since_ms``. Call this at each step."""
@@ -95,10 +99,22 @@ class IncidentEndings:
             )
         )
 
+    def has_only_old_evidence(
+        self, incident: IncidentLifecycleState, acted_ms: int, now_ms: int
+    ) -> bool:
+        """Check whether nothing but evidence that may predate the fix at ``acted_ms`` shows a failure.
+
+        That is earlier log lines and sustained anomalies. Call this at each step after a fix.
+        """
+        if self._has_recovered(incident, acted_ms, now_ms, Leftovers(acted_ms, sustained=True)):
+            self._clean_ms[incident.key] = now_ms
+        return self._clean_ms.get(incident.key, 0) > max(acted_ms, now_ms - FLICKER_MS)
+
     def keep_only(self, keys: Collection[IncidentKey]) -> None:
         """Forget all incidents except those in ``keys``."""
         self._cleared = {key: it for key, it in self._cleared.items() if key in keys}
         self._recoveries = {key: it for key, it in self._recoveries.items() if key in keys}
+        self._clean_ms = {key: it for key, it in self._clean_ms.items() if key in keys}
 
     def _has_other_fault(
         self, incident: IncidentLifecycleState, since_ms: int, now_ms: int

@@ -47,7 +47,7 @@ from engine.agents.probe_evidence import (
 )
 from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
 from engine.agents.resource_kinds import known_hypotheses
-from engine.agents.scope import causes_of, initial_services, suspects
+from engine.agents.scope import causes_of, initial_services, is_about_findings, suspects
 from engine.agents.severity import (
     UNMEASURED_WAIT_MS,
     failure_witnesses,
@@ -127,7 +127,7 @@ __all__ = [
 OVERDUE_ESCALATES_MS = 5_000
 """How long an incident still waits for an overdue start while users fail."""
 TRAFFIC_CLEARS_MS = 60_000
-"""Extra time for a finding from an access log to clear, once requests succeed again after a fix."""
+"""Extra time for evidence from before a fix to expire, such as a finding from an access log."""
 RECENT_REQUESTS_MS = 5_000
 RESUBMIT_INTERVAL_MS = 30_000
 _STANDING = "standing"
@@ -508,7 +508,9 @@ class AgentPlanner:
         live = incident.attempt.live
         # A deployment restarts the service, and the end of that restart is no recovery.
         is_undo = live is not None and any(isinstance(it, RevertChange) for it in live.plan.actions)
-        since_ms = self._stopwatch.opened_ms(incident, now) if is_undo else 0
+        # If only findings opened the incident, earlier failed requests belong to another outage.
+        ignores_past = is_undo or is_about_findings(incident)
+        since_ms = self._stopwatch.opened_ms(incident, now) if ignores_past else 0
         return recovered_before_action(self._window, causes_of(incident), begun_ms, since_ms)
 
     def _judge_worse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
@@ -537,7 +539,11 @@ class AgentPlanner:
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._proposals.is_for_people(incident, now)
         lag_ms = self._window.lag_ms(causes_of(incident)) + load_shedding_ms(attempt)
-        lag_ms += TRAFFIC_CLEARS_MS if self._awaits_traffic_finding(incident, now) else 0
+        if incident.status is IncidentStatus.ACTED and (
+            self._endings.has_only_old_evidence(incident, entered_ms, now.unix_ms)
+            or self._awaits_traffic_finding(incident, now)
+        ):
+            lag_ms += TRAFFIC_CLEARS_MS
         lag_ms += guarded.extra_wait_ms(attempt, self._council.manifest)
         patience = self._council.rules.patience
         awaited = deadlines(incident, patience, entered_ms)

@@ -17,6 +17,7 @@ from engine.core.types import (
     ChangeKind,
     FreeDiskSpace,
     ObjectRef,
+    RecoveryPrecededAction,
     ReloadService,
     RenewCertificate,
     RestartService,
@@ -25,6 +26,7 @@ from engine.incidents.views.plan_warnings import plan_warning
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.deployed_site import DeployedSite
+from tests.unit.agents.test_incident_endings import log
 
 LOGS = Cleanup(category="rotated-logs", listing=b"l" * 32, size_bytes=1 << 30, lines=("a.log.1",))
 PACKAGES = Cleanup(category="package-cache", listing=b"p" * 32, size_bytes=1 << 28)
@@ -154,3 +156,37 @@ def test_an_expiring_certificate_does_not_wait_for_the_verdict_on_its_change():
     site.find(EXPIRING, PROXY, certificate_fix=ON_DISK)
     site.run(12)
     assert [type(it) for it in site.actions] == [ReloadService]
+
+
+NO_SPACE = ("OSError: [Errno <number>] No space left on device", "disk-full")
+
+
+@pytest.mark.parametrize(
+    ("line", "incidents"), [(NO_SPACE, 1), (("Access denied", "credential-refused"), 2)]
+)
+def test_a_service_that_logs_the_full_disk_of_an_open_incident_opens_no_other(line, incidents):
+    site = Site(checks=CHECKS)
+    site.find(FULL, PROXY, object=VAR, cleanups=(LOGS,))
+    until_planned(site)
+    log(site, line, 25)
+    assert len(site.incidents) == incidents
+
+
+def test_the_recovery_from_an_earlier_outage_does_not_take_the_credit_for_a_cleanup():
+    site = Site(checks=CHECKS)
+    site.fail_users()
+    site.run(6)
+    site.heal()
+    site.run(30, step_s=2)
+    site.find(FULL, PROXY, object=VAR, cleanups=(LOGS,))
+    until_planned(site)
+    incident = site.incidents[-1]
+    site.harness.key = incident.key
+    if incident.status is IncidentStatus.AWAITING_APPROVAL:
+        site.harness.approve()
+    site.run(3)
+    site.harness.act()
+    site.heal()
+    site.run(12)
+    assert site.incidents[-1].status is IncidentStatus.RECOVERED
+    assert not any(isinstance(it, RecoveryPrecededAction) for it in site.submitted)
