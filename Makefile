@@ -69,7 +69,7 @@ test: LIVE := $(shell sed 's/\#.*//' tests/smoke.txt)
 test: test-tier
 
 # The full tier: every test but the soak tests of `make bench-night`. It needs root, systemd and Docker with Compose.
-test-full: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared/kubernetes/with_cluster.sh)))
+test-full scorecard: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared/kubernetes/with_cluster.sh)))
 test-full: full-tools
 	@code=0; $(MAKE) --no-print-directory test-tier || code=$$?; \
 	$(MAKE) --no-print-directory test-images || code=$$?; exit $$code

@@ -58,6 +58,8 @@ class PastIncident(StreamRow, frozen=True):
     """Whether an operator closed the incident as a false alarm."""
     is_for_action: bool = False
     """Whether the incident only records a manual action, and the agents confirmed no failure."""
+    orchestrator_finding: str = ""
+    """The problem that Kubernetes or Docker shows for the suspected service, with its object first."""
 
     @property
     def done(self) -> str:

@@ -166,9 +166,7 @@ def _select(args: argparse.Namespace) -> Selection:
     _require_known(
         "application", [args.app] if args.app else [], [it for fleet in fleets for it in fleet.apps]
     )
-    for fleet in fleets if args.responder == MONIT else ():
-        if not (path := fleet.directory / "monitrc").is_file():
-            raise CommandError(f"{path} does not exist. Add it, or omit the fleet.", exit_code=2)
+    fleets = [it for it in fleets if _is_available(it, args)]
     if args.jobs < 1:
         raise CommandError(f"--jobs is {args.jobs}. Use 1 or more.", exit_code=2)
     if args.json not in (None, "-") and not Path(args.json).parent.is_dir():
@@ -179,6 +177,25 @@ def _select(args: argparse.Namespace) -> Selection:
         (fleet, [it for it in fleet.scenes if not args.scene or selectors_of(it) & set(args.scene)])
         for fleet in fleets
     ]
+
+
+def _is_available(fleet: Fleet, args: argparse.Namespace) -> bool:
+    """Check whether ``fleet`` has all that it needs, and report a fleet that is skipped.
+
+    Raises:
+        CommandError: the fleet cannot run, although the user named it.
+    """
+    runs_nothing = args.list or (args.report and args.fleets)
+    if args.responder == MONIT and not (path := fleet.directory / "monitrc").is_file():
+        problem = f"{path} does not exist"
+    elif fleet.requires and not os.environ.get(fleet.requires) and not runs_nothing:
+        problem = f"{fleet.requires} is not set (see {fleet.directory / 'README.md'})"
+    else:
+        return True
+    if args.fleets:
+        raise CommandError(f"The fleet {fleet.name} cannot run: {problem}.", exit_code=2)
+    _progress(f"{fleet.name}: skipped, because {problem}")
+    return False
 
 
 def _require_known(what: str, chosen: Sequence[str], known: Sequence[str]) -> None:

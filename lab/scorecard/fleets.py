@@ -88,6 +88,13 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     The check must succeed while the fault is still going to fail visits.
     """
+    is_separate: bool = False
+    """Whether each of ``services`` has its own fault, and must be blamed by its own incident."""
+    expects_warning: bool = False
+    """Whether the fault only degrades a service, so that a warning about it is the right report.
+
+    The scenario waits up to ``effect_timeout_s`` for that warning.
+    """
 
     def __post_init__(self) -> None:
         """Reject a scenario that has no symptom or check to show that its fault took effect."""
@@ -134,6 +141,8 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ca_file: str = ""
     apps: tuple[str, ...] = ()
     """The applications that ``run.sh`` accepts in ``APP``, the default first."""
+    requires: str = ""
+    """An environment variable without which the fleet cannot run."""
     quiet: tuple[QuietScene, ...] = ()
     fault: tuple[FaultScene, ...] = ()
 

@@ -11,7 +11,7 @@ from engine.agents.finding_anomalies import OVERLOADED_HOST
 from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.fleets import FaultScene, Scene
-from lab.scorecard.recording import IncidentRecord, Recording, Visit
+from lab.scorecard.recording import IncidentRecord, NotificationRecord, Recording, Visit
 
 OUTAGE_WINDOW_S = 60.0
 OUTAGE_SHARE = 0.5
@@ -138,6 +138,25 @@ def is_fixed(recording: Recording) -> bool:
     return is_served(recording.visits, recording.round_size, recording.actions[-1].at)
 
 
+def _with_warning(scene: Scene, recording: Recording) -> Recording:
+    """Return ``recording`` with the warning that ``scene`` expects as an escalated incident."""
+    if not isinstance(scene, FaultScene) or not scene.expects_warning or recording.incidents:
+        return recording
+    found = next((it for it in recording.warnings if _matches(it.service, scene.services)), None)
+    if found is None:
+        return recording
+    incident = IncidentRecord(
+        "warning",
+        found.at,
+        is_escalated=True,
+        service=found.service,
+        cause=found.check,
+        object=found.object,
+    )
+    notification = NotificationRecord(found.at, (incident.key,))
+    return msgspec.structs.replace(recording, incidents=(incident,), notifications=(notification,))
+
+
 def is_settled(scene: Scene, recording: Recording) -> bool:
     """Check whether a scenario can end, because waiting longer would not change its score."""
     if recording.error:
@@ -145,7 +164,7 @@ def is_settled(scene: Scene, recording: Recording) -> bool:
     if recording.injected_at is None:
         return False
     if isinstance(scene, FaultScene):
-        return _is_fault_settled(scene, recording, recording.injected_at)
+        return _is_fault_settled(scene, _with_warning(scene, recording), recording.injected_at)
     if recording.ended_at - recording.injected_at >= MAX_HOLD_S:
         return True
     failures = (it.started_at + it.duration_s for it in recording.visits if it.failed)
@@ -156,8 +175,10 @@ def is_settled(scene: Scene, recording: Recording) -> bool:
 
 def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: float) -> bool:
     now, began = recording.ended_at, effect_at(scene, recording)
-    if began is None:
+    if began is None or (scene.expects_warning and not recording.incidents):
         return now - injected_at >= scene.effect_timeout_s
+    if scene.is_separate and len(recording.incidents) < len(scene.services):
+        return now - began >= MAX_HOLD_S
     notified_at = _notified_at(recording)
     if notified_at is not None and is_fixed(recording):
         return True
@@ -186,6 +207,7 @@ def _notified_at(recording: Recording) -> float | None:
 
 def judge(scene: Scene, recording: Recording) -> Score:
     """Score how Incident Commander handled the scenario ``scene``, from what was recorded."""
+    recording = _with_warning(scene, recording)
     failures = [visit for visit in recording.visits if visit.failed]
     score = Score(
         invalid=_why_invalid(scene, recording),
@@ -205,8 +227,9 @@ def judge(scene: Scene, recording: Recording) -> Score:
     incident = _main_incident(recording)
     notified = _notified_at(recording) is not None
     outage = has_outage(recording.visits)
-    right_service = isinstance(scene, FaultScene) and _matches(incident.service, scene.services)
+    right_service = isinstance(scene, FaultScene) and _has_right_service(incident, scene, recording)
     objects = scene.objects if isinstance(scene, FaultScene) else ()
+    named = incident.object or incident.orchestrator_object
     wrong = tuple(
         f"{it.service or 'host'} {it.check or it.kind}"
         for it in recording.incidents
@@ -226,8 +249,8 @@ def judge(scene: Scene, recording: Recording) -> Score:
         right_cause=right_service and _has_right_cause(incident, scene),
         confirmed=incident.is_confirmed,
         wrongly_confirmed=wrong,
-        object=incident.object,
-        right_object=right_service and _matches(incident.object, objects) if objects else None,
+        object=named,
+        right_object=right_service and _matches(named, objects) if objects else None,
         fixed=fixed,
         harmed=tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)})),
         actions=len(actions),
@@ -242,8 +265,16 @@ def judge(scene: Scene, recording: Recording) -> Score:
     )
 
 
+def _has_right_service(incident: IncidentRecord, scene: FaultScene, recording: Recording) -> bool:
+    return _matches(incident.service, scene.services) and all(
+        any(_matches(it.service, (pattern,)) for it in recording.incidents)
+        for pattern in (scene.services if scene.is_separate else ())
+    )
+
+
 def _has_right_cause(incident: IncidentRecord, scene: Scene) -> bool:
-    named = (incident.cause, incident.kind, incident.check if incident.is_confirmed else "")
+    check = incident.check if incident.is_confirmed else ""
+    named = (incident.cause, incident.kind, incident.orchestrator_cause, check)
     return isinstance(scene, FaultScene) and any(it in scene.causes for it in named)
 
 

@@ -5,22 +5,20 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
+from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import OutcomeKind
 from engine.core.types.changes import ChangeVerdict
 from engine.stream.state import IncidentRow, TimelineEntry
-from lab.scorecard.recording import ActionRecord, ChangeRecord, IncidentRecord, NotificationRecord
+from lab.scorecard.recording import (
+    ActionRecord,
+    ChangeRecord,
+    IncidentRecord,
+    NotificationRecord,
+    WarningRecord,
+)
 
 UNKNOWN_SERVICE = "?"
-
-
-class _WebhookData(msgspec.Struct):
-    incidents: tuple[str, ...] = ()
-    stage: str = ""
-
-
-class _Webhook(msgspec.Struct):
-    data: _WebhookData
 
 
 class _ListedObject(msgspec.Struct):
@@ -31,6 +29,17 @@ class _ListedObject(msgspec.Struct):
 class _ListedFinding(msgspec.Struct):
     check: str
     object: _ListedObject
+    service: str = ""
+
+
+class _WebhookData(msgspec.Struct):
+    incidents: tuple[str, ...] = ()
+    stage: str = ""
+    warnings: tuple[_ListedFinding, ...] = ()
+
+
+class _Webhook(msgspec.Struct):
+    data: _WebhookData
 
 
 class _ListedChange(msgspec.Struct):
@@ -56,6 +65,17 @@ class _ListedIncident(msgspec.Struct):
     cause_status: str = ""
     finding: _ListedFinding | None = None
     what_changed: _WhatChanged | None = None
+    orchestrator_finding: str = ""
+
+
+def _cause_and_object(finding: str) -> tuple[str, str]:
+    """Return the kind and the object of an orchestrator's finding, as the ledger stores that finding."""
+    for cause, meaning in FINDING_EXPLANATIONS.items():
+        thing, phrase, _ = finding.partition(" (")[0].partition(f" {meaning.says}")
+        if phrase:
+            kind, _, name = thing.partition(" ")
+            return cause.value, f"{kind.lower()}:{name}"
+    return "", ""
 
 
 class Observations:
@@ -66,6 +86,7 @@ class Observations:
         self.actions: list[ActionRecord] = []
         self.approval_requests: list[float] = []
         self.notifications: list[NotificationRecord] = []
+        self.warnings: list[WarningRecord] = []
         self.changes: dict[str, ChangeRecord] = {}
         self._targets: dict[str, str] = {}
         self._asked: set[str] = set()
@@ -117,6 +138,10 @@ class Observations:
         data = msgspec.json.decode(body, type=_Webhook).data
         if data.stage != "over":
             self.notifications.append(NotificationRecord(at, data.incidents))
+            self.warnings += (
+                WarningRecord(at, it.service, it.check, f"{it.object.kind}:{it.object.name}")
+                for it in data.warnings
+            )
 
     def add_diagnoses(self, listing: bytes) -> None:
         """Record each incident's diagnosed service and cause, from ``incident list --json`` output.
@@ -128,6 +153,7 @@ class Observations:
             if known := self.incidents.get(row.key):
                 found = row.finding
                 blamed = row.what_changed.blamed if row.what_changed else ()
+                cause, thing = _cause_and_object(row.orchestrator_finding)
                 self.incidents[row.key] = replace(
                     known,
                     service=row.service,
@@ -137,6 +163,8 @@ class Observations:
                     check=found.check if found else "",
                     object=f"{found.object.kind}:{found.object.name}" if found else "",
                     blamed_changes=tuple(it.id for it in blamed),
+                    orchestrator_cause=cause,
+                    orchestrator_object=thing,
                 )
 
     def add_changes(self, listing: bytes) -> None:

@@ -172,6 +172,7 @@ class Player:
             actions=tuple(it for it in seen.actions if it.at >= start),
             approval_requests=sum(at >= start for at in seen.approval_requests),
             notifications=tuple(it for it in seen.notifications if it.at >= start),
+            warnings=tuple(it for it in seen.warnings if it.at >= start),
             # A file's time can lag behind the clock by a few milliseconds.
             changes=tuple(it for it in seen.changes.values() if it.at >= start - 1),
             load=round(os.getloadavg()[0], 1),

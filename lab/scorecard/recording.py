@@ -44,6 +44,20 @@ class IncidentRecord(msgspec.Struct, frozen=True):
     """The object that the finding names, as ``KIND:NAME``."""
     blamed_changes: tuple[str, ...] = ()
     """The ids of the changes that the incident blames."""
+    orchestrator_cause: str = ""
+    """The kind of problem that Kubernetes or Docker shows for the suspected service."""
+    orchestrator_object: str = ""
+    """The object that has that problem, as ``KIND:NAME``."""
+
+
+class WarningRecord(msgspec.Struct, frozen=True):
+    """A warning that the engine sent to the webhook."""
+
+    at: float
+    service: str
+    check: str
+    object: str
+    """The object that the warning names, as ``KIND:NAME``."""
 
 
 class ChangeRecord(msgspec.Struct, frozen=True):
@@ -108,6 +122,7 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     actions: tuple[ActionRecord, ...] = ()
     approval_requests: int = 0
     notifications: tuple[NotificationRecord, ...] = ()
+    warnings: tuple[WarningRecord, ...] = ()
     alerts: tuple[AlertRecord, ...] = ()
     late_actions: tuple[ActionRecord, ...] = ()
     """Actions after ``ended_at``, while the fleet recovered."""

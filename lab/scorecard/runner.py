@@ -55,6 +55,7 @@ class FleetRunner:
             "STATE": str(self._home / "state"),
             "VISIBLE": ":".join(filter(None, [*_python_directories(), self._monit])),
             "MONIT_DIR": self._monit,
+            "PYTHON": str(Path(sys.prefix).resolve() / "bin" / Path(sys.executable).name),
         }
 
     async def play(self, scenes: Sequence[Scene]) -> None:
@@ -87,7 +88,7 @@ class FleetRunner:
         runs.mkdir(exist_ok=True)
         out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
         self._report(f"starting the fleet (logs in {out})")
-        python = str(Path(sys.prefix).resolve() / "bin" / Path(sys.executable).name)
+        python = self._environment["PYTHON"]
         player = ["env", "-C", str(CHECKOUT), f"MONIT_DIR={self._monit}", python]
         command = ["run.sh", *player, "-m", "lab.scorecard.player", self._fleet.name, *remaining]
         async with self._script(command, {"OUT": str(out)}, out / "run.log", pipe=True) as process:

@@ -74,6 +74,7 @@ def row_of(
         declared_by=account.declared_by,
         is_false_alarm=account.ended_as == ManualResolution.FALSE_ALARM,
         is_for_action=council is not None and _is_only_for_action(incident, council),
+        orchestrator_finding=account.suspects[0].complaint if account.suspects else "",
     )
 
 

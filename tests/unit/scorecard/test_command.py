@@ -80,3 +80,24 @@ def test_a_fault_without_proof_is_rejected(tmp_path):
     )
     with pytest.raises(Malformed, match="vague has no proof"):
         load_fleet("new", tmp_path)
+
+
+@pytest.mark.parametrize(("cluster", "code"), [("", 0), ("/opt/cluster", 3)])
+def test_the_kubernetes_fleet_is_skipped_without_a_cluster(
+    tmp_path, capsys, monkeypatch, cluster, code
+):
+    monkeypatch.setenv("TEST_CLUSTER", cluster)
+    ResultStore(tmp_path).save("vps", "logrotate", SceneResult("abc", "", recording((30, "ok"))))
+    where = ("--results", str(tmp_path), "--cache", str(tmp_path))
+    assert (
+        main.main(["scorecard", *where, "--report", "--scenario", "logrotate", "argo-release"])
+        == code
+    )
+    assert ("kubernetes: skipped, because TEST_CLUSTER" in capsys.readouterr().err) == (not cluster)
+
+
+def test_a_named_fleet_that_cannot_run_is_an_error(tmp_path, capsys, monkeypatch):
+    monkeypatch.delenv("TEST_CLUSTER", raising=False)
+    assert main.main(["scorecard", "kubernetes", "--cache", str(tmp_path)]) == 2
+    assert "TEST_CLUSTER is not set" in capsys.readouterr().err
+    assert main.main(["scorecard", "kubernetes", "--list"]) == 0

@@ -11,6 +11,7 @@ from lab.scorecard.recording import (
     NotificationRecord,
     Recording,
     Visit,
+    WarningRecord,
 )
 
 FAULT = FaultScene("full", "", ("postgres*",), ("disk-full",), ("backup",), symptoms=("500",))
@@ -235,3 +236,37 @@ def test_a_wrong_cause_of_any_incident_breaks_the_gate_only_if_it_is_confirmed(m
 def test_the_test_machines_overload_may_be_confirmed_only_as_its_own_incident(key, breaks_gate):
     overload = IncidentRecord(key, 12, is_confirmed=True, check="host.overloaded")
     assert judge(QUIET, recording((70, "ok"), incidents=(overload,))).breaks_gate is breaks_gate
+
+
+@pytest.mark.parametrize(
+    ("expects_warning", "service", "counts"),
+    [(True, "worker", True), (True, "web", False), (False, "worker", False)],
+)
+def test_a_warning_counts_only_if_expected_for_its_service(expects_warning, service, counts):
+    scene = replace(SILENT, expects_warning=expects_warning, effect_timeout_s=180)
+    warning = WarningRecord(120, service, "backlog", "queue:mail")
+    played = recording((140, "ok"), check_passed_at=2, warnings=(warning,))
+    score = judge(scene, played)
+    assert (score.noticed, score.notified, score.right_cause) == (counts,) * 3
+    assert is_settled(scene, played) == (counts or not expects_warning)
+    assert is_settled(scene, replace(played, ended_at=181))
+
+
+@pytest.mark.parametrize(("thing", "is_right"), [("service:db", True), ("deployment:db", False)])
+def test_the_finding_of_an_orchestrator_gives_the_cause_and_the_object(thing, is_right):
+    scene = replace(FAULT, causes=("finds-no-pod",), objects=("service:db",))
+    incident = replace(INCIDENT, orchestrator_cause="finds-no-pod", orchestrator_object=thing)
+    score = judge(scene, reported((70, "500"), incident=incident))
+    assert (score.right_cause, score.right_object) == (True, is_right)
+
+
+@pytest.mark.parametrize("blamed", [("postgres",), ("postgres", "postgres"), ("postgres", "web")])
+def test_separate_faults_need_an_incident_each(blamed):
+    scene = replace(FAULT, services=("postgres*", "web"), is_separate=True)
+    found = tuple(
+        replace(INCIDENT, key=f"{INCIDENT.key}{'0' * n}", service=it, is_escalated=True)
+        for n, it in enumerate(blamed)
+    )
+    played = replace(reported((70, "500")), incidents=found)
+    assert judge(scene, played).right_service == ("web" in blamed)
+    assert is_settled(scene, played) == (len(blamed) == 2)

@@ -6,14 +6,17 @@ import msgspec
 import pytest
 
 import main
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.incidents.replay import read_recording
 from engine.notify.channel import DeliveryAction, Notification
 from engine.notify.json_payload import body_of
 from engine.notify.message import NotificationMessage, NotificationStage
 from engine.stream.changes import ShownChange, WhatChanged
+from engine.stream.findings import FindingObject, ShownFinding
+from engine.stream.past_incidents import PastIncident
 from engine.stream.state import TimelineEntry
 from lab.scorecard.observations import Observations
-from lab.scorecard.recording import ChangeRecord
+from lab.scorecard.recording import ChangeRecord, WarningRecord
 
 LEDGER = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments" / "ledger.sqlite"
 
@@ -81,3 +84,22 @@ def test_the_products_form_of_a_change_gives_its_verdict_its_rollback_and_its_bl
     row = {"key": "a#1", "what_changed": WhatChanged(blamed=(shown,))}
     seen.add_diagnoses(msgspec.json.encode([row]))
     assert seen.incidents["a#1"].blamed_changes == ("c1",)
+
+
+def test_a_webhook_gives_its_warnings():
+    finding = ShownFinding("00", "disk", FindingObject("mount", "/data"), "Full.", service="db")
+    message = NotificationMessage("m", "shop", NotificationStage.WARNING, "", warnings=(finding,))
+    seen = Observations()
+    seen.add_webhook(body_of(Notification(DeliveryAction.OPEN, message, "id"), 1_000), at=1.0)
+    assert seen.warnings == [WarningRecord(1.0, "db", "disk", "mount:/data")]
+
+
+@pytest.mark.parametrize("kind", OrchestratorFindingKind)
+def test_a_listed_finding_of_an_orchestrator_gives_its_kind_and_its_object(kind):
+    words = OrchestratorFinding(kind, "Service index", detail="provides no volume").in_words
+    seen = Observations()
+    seen.add_entry("a#1", TimelineEntry(1_000, 1, "open", "council", ""))
+    row = PastIncident("a#1", "", "open", 1_000, orchestrator_finding=words)
+    seen.add_diagnoses(msgspec.json.encode([msgspec.structs.asdict(row)]))
+    incident = seen.incidents["a#1"]
+    assert (incident.orchestrator_cause, incident.orchestrator_object) == (kind, "service:index")
