@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.change_suspects import judged_release, sharing_suspected_release, suspected
+from engine.agents.change_suspects import CODE_KINDS, sharing_suspected_release, suspected
 from engine.agents.changes.other_causes import KILLED, last_exit
 from engine.agents.diagnosis import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 from engine.agents.direct_causes import DirectCause, with_dependencies
@@ -12,6 +12,7 @@ from engine.agents.orchestrator_findings import blocks_requests
 from engine.agents.scope import causes_of, initial_services, is_user_facing, suspects
 from engine.changes.verdicts.blame import Standing, Suspicion, cite_change, cited_change
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.service_changes import POD_TEMPLATE
 from engine.core.types import ChangeObserved, Hypothesis, ServiceName, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -57,8 +58,17 @@ def is_blocked_by_change(
     on a rollback.
     """
     return any(
-        it is not judged_release(window, it.service) and blocks_requests(window, it.service, now_ms)
+        not _is_release(it, window) and blocks_requests(window, it.service, now_ms)
         for it in suspected(window, _possible_causes(incident, machine))
+    )
+
+
+def _is_release(deployment: Suspicion, window: SlidingWindow) -> bool:
+    """Check whether a deployment changed code or a pod template. A mere restart of pods does neither."""
+    known = filter(None, map(window.changes.by_id.get, deployment.changes))
+    objects = (it.record.object for it in known if isinstance(it.record, ChangeObserved))
+    return not CODE_KINDS.isdisjoint(deployment.kinds) or any(
+        (it.kind, it.name) in POD_TEMPLATE for it in objects
     )
 
 

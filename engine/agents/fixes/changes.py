@@ -3,7 +3,11 @@
 from collections.abc import Sequence
 
 from engine.agents.change_suspects import deployed_together, judged_release
-from engine.agents.changes.diagnosis import suspected_change, with_blamed_change
+from engine.agents.changes.diagnosis import (
+    is_blocked_by_change,
+    suspected_change,
+    with_blamed_change,
+)
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
 from engine.agents.direct_causes import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
@@ -103,7 +107,9 @@ class RevertRemedy(Remedy):
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
         """Check whether a deployment is suspected, and this agent or the ledger has no verdict yet."""
         found = _suspect(view)
-        if found is None:
+        if found is None or is_blocked_by_change(
+            view.incident, view.machine, view.window, view.now_ms
+        ):
             return False
         agreed = find_change(view.machine, found.changes[0])
         is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY

@@ -36,7 +36,7 @@ from engine.core.types import (
 
 RELEASE_LAG_MS = 10_000
 """How long after the start of its first process a release may be dated."""
-_POD_TEMPLATE = (("kubernetes", "template"), ("kubernetes", "environment"))
+POD_TEMPLATE = (("kubernetes", "template"), ("kubernetes", "environment"))
 """The parts besides the image that a rollback of a Kubernetes workload restores."""
 MAX_OBSERVED_PER_SERVICE = 32
 MAX_DECLARED_PER_OPERATOR = 16
@@ -291,7 +291,7 @@ def mark_rolled_back(state: MachineState, action: RollBack, incident: IncidentKe
         and it.record.by is not ChangeInitiator.SWARM
         and (
             it.record.kind is ChangeKind.RELEASE
-            or (it.record.object.kind, it.record.object.name) in _POD_TEMPLATE
+            or (it.record.object.kind, it.record.object.name) in POD_TEMPLATE
         )
         and it.record.at_ms <= action.generation.started_ms + RELEASE_LAG_MS
     ]

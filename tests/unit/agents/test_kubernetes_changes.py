@@ -168,4 +168,5 @@ def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(f
         assert diagnosis is None
     else:
         assert found.in_words in {it.template for it in diagnosis.hypotheses[0].evidence}
+        assert site.incidents[0].status is IncidentStatus.HANDED_OVER
         assert not site.proposed()
