@@ -8,9 +8,10 @@ from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorF
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
-from engine.core.types import ChangeKind, ChangeVerdict, RollBack
+from engine.core.types import ChangeKind, ChangeVerdict, FaultKind, RollBack
+from engine.notify.summary.builder import suspects_of
 from engine.telemetry.samples import ChangesObservation
-from tests.unit.agents.checked_site import WEB
+from tests.unit.agents.checked_site import PROXY, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 
 
@@ -170,3 +171,21 @@ def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(f
         assert found.in_words in {it.template for it in diagnosis.hypotheses[0].evidence}
         assert site.incidents[0].status is IncidentStatus.HANDED_OVER
         assert not site.proposed()
+
+
+@pytest.mark.parametrize(("other", "is_sure"), [(WEB, True), (PROXY, False)])
+def test_a_finding_stays_the_cause_if_only_the_kind_of_fault_is_uncertain(other, is_sure):
+    site = ClusterSite()
+    found = OrchestratorFinding(OrchestratorFindingKind.FINDS_NO_POD, "Service web", site.now_ms)
+    site.rollout = {"complaints": (found,)}
+    site.fail_users()
+    site.run_until(lambda: site.incidents and site.incidents[0].last_diagnosis, 30)
+    diagnoses = next(it.diagnoses for it in reversed(site.incidents[0].attempts) if it.diagnoses)
+    for agent, it in diagnoses.items():
+        first = replace(it.hypotheses[0], probability_permille=600)
+        second = replace(first, service=other, kind=FaultKind.SLOW, probability_permille=350)
+        diagnoses[agent] = replace(it, hypotheses=(first, second))
+
+    cause = next(suspects_of(site.incidents[0], site.council))
+
+    assert (cause.complaint, cause.is_sure) == (found.in_words, is_sure)
