@@ -246,6 +246,7 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         # The pools of node-postgres, MariaDB's Node.js connector and go-redis.
         *("timeout exceeded when trying to connect", "failed to retrieve a connection from pool"),
         "connection pool timeout",
+        "connection pool exhausted",  # psycopg2, redigo
     ),
     "dependency-fails": (
         # requests, httpx, reqwest, axios, got, aiohttp, urllib.

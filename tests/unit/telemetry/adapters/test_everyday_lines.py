@@ -51,6 +51,7 @@ error connections-used-up ERROR cannot read the session: redis: connection pool 
 error connections-used-up sqlalchemy.exc.TimeoutError: QueuePool limit of size 5 overflow 10 reached, connection timed out, timeout 30.00 (Background on this error at: https://sqlalche.me/e/20/3o7r)
 error connections-used-up System.InvalidOperationException: Timeout expired.  The timeout period elapsed prior to obtaining a connection from the pool.  This may have occurred because all pooled connections were in use and max pool size was reached.
 error connections-used-up Npgsql.NpgsqlException (0x80004005): The connection pool has been exhausted, either raise 'Max Pool Size' (currently 100) or 'Timeout' (currently 15 seconds) in your connection string.
+error connections-used-up psycopg2.pool.PoolError: connection pool exhausted
 error connections-used-up 07:12:01.123 [error] ** (DBConnection.ConnectionError) connection not available and request was dropped from queue after 2950ms. This means requests are coming in and your connection pool cannot serve them fast enough.
 error connections-used-up ActiveRecord::ConnectionTimeoutError: could not obtain a connection from the pool within 5.000 seconds (waited 5.002 seconds); all pooled connections were in use
 error connections-used-up Error: Timed out fetching a new connection from the connection pool. More info: http://pris.ly/d/connection-pool (Current connection pool timeout: 10, connection limit: 5)
