@@ -68,6 +68,7 @@ def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = N
         if entry.kind not in _OMITTED_KINDS
     ]
     said += [_line(at_ms, what, text, zone) for at_ms, what, text in _about_incident(old, new)]
+    said += [_line(new.at_ms, "closed", text, zone) for text in _closed_beside(old, new)]
     before = incidents_of(old)
     for key, row in incidents_of(new).items():
         said += [_line(new.at_ms, *it, zone) for it in _about_brief(before.get(key), row)]
@@ -194,6 +195,18 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
     if now.closed_ms and not (before is not None and before.closed_ms):
         facts.append((now.closed_ms, "closed", _ended(now)))
     return facts
+
+
+def _closed_beside(old: ScreenState, new: ScreenState) -> list[str]:
+    """Name the incidents that closed while another one is open, and so left the engine's state."""
+    if new.incident is None or new.incident.closed_ms:
+        return []
+    remaining = incidents_of(new)
+    return [
+        f"{key}: no longer open"
+        for key, row in incidents_of(old).items()
+        if key not in remaining and not row.closed_ms and row.status != UNCONFIRMED
+    ]
 
 
 def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:

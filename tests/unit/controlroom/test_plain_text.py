@@ -186,3 +186,14 @@ def test_a_brief_is_printed_once_and_again_only_for_what_is_new() -> None:
     assert f"SEV1 #1 {brief.headline}" in first
     assert f"{briefed_states.COMMAND} (on db1)" in first
     assert [line.split(maxsplit=2)[2] for line in later] == [f"SEV2 #1 {brief.headline}"]
+
+
+def test_an_incident_that_closes_while_another_is_open_is_reported() -> None:
+    alone = story()[6]
+    other = replace(alone.incident, key="shop/cart#2")
+    both = replace(alone, beside={other.key: other})
+
+    assert [it[10:] for it in describe_changes(both, alone, UTC)] == [
+        "closed        shop/cart#2: no longer open"
+    ]
+    assert not any("closed" in it for it in describe_changes(both, ScreenState(), UTC))
