@@ -39,6 +39,19 @@ def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluat
     assert judged["ranking"][0]["service"] == "payments"
 
 
+@pytest.mark.parametrize("stored", FORMATS[3:], ids=_name, indirect=True)
+def test_a_stored_ledger_with_changes_and_guarded_actions_replays(stored: Path) -> None:
+    ledger, genesis = str(stored / "demo/ledger.sqlite"), str(stored / "demo/genesis.json")
+
+    proof = run(stored, "verify", "--trust", genesis, ledger)
+    story = run(stored, "console", "--plain", "--replay", ledger)
+
+    assert "3 incidents, 3 certificates, each signed by a quorum" in proof
+    assert "revert change 2ba7b811 of cart" in story
+    assert "end session 20215 of postgres" in story
+    assert "closed        shop/checkout#3: resolved" in story
+
+
 @pytest.fixture
 def cluster(stored: Path) -> Iterator[GoingOn]:
     going_on = GoingOn(stored)
@@ -67,7 +80,7 @@ def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
     assert "hash chain and signatures are valid; a quorum sealed its end" in proof
 
 
-@pytest.mark.parametrize("stored", FORMATS, ids=_name, indirect=True)
+@pytest.mark.parametrize("stored", FORMATS[: NEWEST.fold - 1], ids=_name, indirect=True)
 def test_a_cluster_of_an_older_format_is_upgraded_by_one_command(stored: Path) -> None:
     program = copy_of_the_program(stored / "program")
     cluster = GoingOn(stored, program=program)

@@ -21,7 +21,7 @@ PINNED = [
     (4, "a30f8fe027d985df403f4d91"),
     (4, "2d21534c514d0dc7afe39647"),
 ]
-"""Format and digest prefix of each catalogue. Append a row for a new catalogue; never edit a row."""
+"""Format and digest prefix of each catalogue. Never edit a row. Formats 1 to 4 are closed."""
 
 
 def test_no_catalogue_changes_its_digest() -> None:
