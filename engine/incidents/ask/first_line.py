@@ -466,6 +466,8 @@ class IncidentAnswerer:
             return f"The agents tried no fix. {describe_response(self._account)}"
         last = self._own[-1]
         because = f": {last.why}" if last.why else ""
+        if last.was_refused:
+            return f"No: the agents {last.text}, but that did not run{because}."
         if last.helped is None:
             return f"The agents {last.text}. {NOT_RECORDED} whether that helped{because}."
         yes, helped = ("Yes", "helped") if last.helped else ("No", "did not help")

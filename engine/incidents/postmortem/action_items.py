@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
-from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import ProcessLifecycleState
-from engine.core.types import FaultKind, RevertChange, RollBack
+from engine.core.types import FaultKind, OutcomeKind, RevertChange, RollBack
 from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
@@ -117,7 +117,7 @@ def derive_action_items(
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
             yield ActionItem(text=f"Find out why a fix could not be applied: {why_not}")
-        if text := _FOLLOW_UP_BY_EFFECT.get(fix_effect(incident, attempt, None)):
+        if text := _after_an_undo(incident, attempt):
             yield ActionItem(text=text)
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
         took = format_elapsed(notice_ms)
@@ -130,6 +130,13 @@ def derive_action_items(
             ),
             command=f"{REPLACE} {name}",
         )
+
+
+def _after_an_undo(incident: IncidentLifecycleState, attempt: Attempt) -> str:
+    if attempt.may_have_acted:
+        return _FOLLOW_UP_BY_EFFECT.get(fix_effect(incident, attempt, None), "")
+    has_run = any(it is not OutcomeKind.NOT_DONE for it in attempt.undo_outcomes.values())
+    return "Check what an undo changed: it ran although its fix had not." if has_run else ""
 
 
 def _subject_service(incident: IncidentLifecycleState) -> str:

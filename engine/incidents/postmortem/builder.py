@@ -463,6 +463,10 @@ def _fix_attempt(
 
 def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
     deed = next((it for it in account.deeds if it.attempt == attempt.number), None)
+    if attempt.undo_outcomes and not attempt.may_have_acted:
+        has_run = set(attempt.undo_outcomes.values()) != {OutcomeKind.NOT_DONE}
+        why = f": {attempt.why_not}" if attempt.why_not else ""
+        return f"not applied{why}{'; its undo ran nevertheless' if has_run else ''}"
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
         worse = ", made the failure worse," if deed and deed.why == FixEffect.UNDONE.reason else ""

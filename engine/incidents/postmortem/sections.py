@@ -311,11 +311,12 @@ class PostmortemSections:
 
     def _tried(self) -> Block:
         rows = []
-        for it in self._told.tries:
+        # The ledger also numbers the rounds of diagnosis that led to no plan.
+        for number, it in enumerate(self._told.tries, 1):
             agreed = f"{len(it.accepted_by)} for, {len(it.rejected_by)} against"
             if it.approved_by:
                 agreed += f", approved by {it.approved_by}"
-            rows.append((str(it.number), it.plan, it.risk, agreed, it.certificate[:12], it.outcome))
+            rows.append((str(number), it.plan, it.risk, agreed, it.certificate[:12], it.outcome))
         if not rows:
             return Paragraph("The agents proposed no fix.")
         return TableBlock(
@@ -323,9 +324,9 @@ class PostmortemSections:
         )
 
     def _proposals(self) -> Iterator[Block]:
-        for it in self._told.tries:
+        for number, it in enumerate(self._told.tries, 1):
             if it.proposed_by:
-                yield Paragraph(f"Attempt {it.number} was proposed by {it.proposed_by}.")
+                yield Paragraph(f"Attempt {number} was proposed by {it.proposed_by}.")
                 if lines := tuple((line, "") for line in (*it.reasons, it.proposer_text) if line):
                     yield ListBlock(lines)
 

@@ -36,6 +36,7 @@ from engine.core.types import (
     StepExecuted,
     StepFailureExplained,
     StepStarted,
+    StepTimedOut,
     UndoStepExecuted,
 )
 from engine.incidents.views.blockers import approval_reason
@@ -367,10 +368,10 @@ class IncidentTimelines:
             return _kind_of(operation), who, f"had no effect: {happening.note}"
         if operation is not None:
             incident = self._council.incidents.get(key) if key is not None else None
-            if isinstance(operation, IncidentRecovered | IncidentWorsened) and not _was_planned(
-                incident
+            if incident is not None and isinstance(
+                operation, IncidentRecovered | IncidentWorsened | AttemptApproved | StepTimedOut
             ):
-                operation = replace(operation, attempt=1)  # Nothing was tried yet.
+                operation = replace(operation, attempt=_shown_number(incident, operation.attempt))
             return _kind_of(operation), who, describe(operation)
         if kind == "attempt" and happening.note == _NO_PLAN:
             return None  # Nothing was tried. Only the escalation is worth showing.
@@ -406,7 +407,9 @@ class IncidentTimelines:
                     "because too many are open"
                 )
             case "attempt":
-                return f"attempt {incident.attempt.number}: {happening.note}"
+                return (
+                    f"attempt {_shown_number(incident, incident.attempt.number)}: {happening.note}"
+                )
             case "undoing":
                 return "the undo has started"
             case "handed over" if happening.note == _NO_PLAN:
@@ -431,9 +434,9 @@ def _kind_of(operation: Operation) -> str:
     return str(operation.__struct_config__.tag)
 
 
-def _was_planned(incident: IncidentLifecycleState | None) -> bool:
-    """Check whether any attempt of ``incident`` had a plan."""
-    return incident is None or any(it.proposals for it in incident.attempts)
+def _shown_number(incident: IncidentLifecycleState, attempt: int) -> int:
+    """Return an attempt's number for people, which does not count earlier attempts without a plan."""
+    return 1 + sum(bool(it.proposals) for it in incident.attempts if it.number < attempt)
 
 
 def _moved(event: LaneEvent, by_ms: int) -> LaneEvent:

@@ -177,8 +177,12 @@ def actions_taken(
         for action in failed_actions(attempt):
             text = f"tried to {describe_action(action, over=False)}"
             why = attempt.why_not if helped is False and attempt.why_not else why
+            was_refused = not attempt.may_have_acted
             yield IncidentAction(
-                ChangeInitiator.SWARM, action.service, text, 0, helped, why, attempt.number
+                *(ChangeInitiator.SWARM, action.service, text, 0, helped),
+                attempt.why_not if was_refused else why,
+                attempt.number,
+                was_refused,
             )
     yield from others
 

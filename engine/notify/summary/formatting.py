@@ -360,12 +360,18 @@ def _describe_handling(account: IncidentSummary, noticed: str) -> str:
     own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
     others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
     helped = _join_action_texts([it for it in own if it.helped])
-    in_vain = [it for it in own if it.helped is False]
-    unclear = [it for it in own if it.helped is None]
+    in_vain = [it for it in own if it.helped is False and not it.was_refused]
+    unclear = [it for it in own if it.helped is None and not it.was_refused]
+    refused = [it for it in own if it.was_refused]
     said = [f"“{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]]
     found = []
     if account.frozen_ms and not account.is_frozen:
         found.append(f"A freeze blocked automatic fixes for {format_time_span(account.frozen_ms)}.")
+    if refused:
+        why = f": {refused[-1].why}" if refused[-1].why else ""
+        found.append(
+            f"Incident Commander {_join_action_texts(refused)}, but that did not run{why}."
+        )
     if in_vain:
         found.append(
             f"Incident Commander {_join_action_texts(in_vain)}, which did not help: "
@@ -377,7 +383,7 @@ def _describe_handling(account: IncidentSummary, noticed: str) -> str:
             if noticed and not account.declared_by
             else ""
         )
-        is_alone = not (in_vain or said or account.looked_after_by)
+        is_alone = not (in_vain or refused or said or account.looked_after_by)
         found.append(
             f"Incident Commander {noticed}{helped} "
             f"{_describe_authorization(account, is_alone=is_alone)}."

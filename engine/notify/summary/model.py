@@ -117,6 +117,8 @@ class IncidentAction(SummaryStruct, frozen=True):
     """The reason for the value of ``helped``."""
     attempt: int = 0
     """Number of the remediation attempt in which the swarm took the action."""
+    was_refused: bool = False
+    """Whether the actuator refused the action, so that it changed nothing."""
 
 
 class PrecedingChange(SummaryStruct, frozen=True):

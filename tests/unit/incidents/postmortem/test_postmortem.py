@@ -70,6 +70,7 @@ from tests.unit.consensus.state_machine.test_manual_actions import (
     finish_undo,
     undo_of_rollback,
 )
+from tests.unit.consensus.state_machine.test_plan_requests import escalate, on_format_4_3, requested
 from tests.unit.incidents.postmortem.incident_ledgers import (
     BEGAN_MS,
     CRASH,
@@ -267,6 +268,29 @@ def test_an_operators_undo_is_not_taken_for_a_failure_that_got_worse(tmp_path: P
 
     assert it.tries[0].outcome == "applied and was undone"
     assert "worse" not in repr(it)
+
+
+def test_an_action_that_never_ran_is_not_reported_as_applied(tmp_path: Path) -> None:
+    harness = on_format_4_3()
+    harness.open()
+    escalate(harness)
+    harness.say(OPERATOR, requested(harness, roll_back()))
+    harness.accept(*AGENTS[:4])
+    harness.certify()
+    harness.act(OutcomeKind.NOT_DONE)
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    finish_undo(harness)
+    assert harness.attempt.number > 1
+
+    it = told(harness, tmp_path)
+
+    text = " ".join(render_postmortem(it, DocumentFormat.MARKDOWN).split())
+    assert it.tries[0].outcome == "not applied; its undo ran nevertheless"
+    assert "Check what an undo changed" in text
+    assert "| 1 | roll" in text
+    assert not [
+        it for it in ("did not help", "worse", f"attempt {harness.attempt.number}") if it in text
+    ]
 
 
 def test_an_undo_that_is_still_running_has_a_postmortem(tmp_path: Path) -> None:
