@@ -343,6 +343,17 @@ async def test_a_command_names_what_was_displayed_however_the_list_moves(
                 assert isinstance(it, IncidentClosedManually) or it.plan.hex() == seen.plan_digest
 
 
+async def test_the_logs_of_a_declared_incident_are_those_of_its_service(stage: Stage) -> None:
+    charted, *_, subject = waiting().services
+    brief = replace(BRIEF, impact_service=charted, declared_by="ana")
+    row = replace(other(6), key=f"vm/{subject}#6", suspect="", target="", brief=brief)
+    async with stage.both(with_incidents(row)) as (_, app, pilot):
+        await until(lambda: BRIEF.headline in text_of(app, "brief"))
+        await press(pilot, "l")
+
+        await until(lambda: view_of(app) == "service" and f"{subject} log" in words(app))
+
+
 async def test_every_enabled_key_is_in_the_palette_and_runs_from_there(stage: Stage) -> None:
     async with stage.both(waiting()) as (_, app, _):
         await until(lambda: BRIEF.headline in text_of(app, "brief"))

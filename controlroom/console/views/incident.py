@@ -168,7 +168,13 @@ class IncidentView(View):
             return ""
         if action == "change":
             return next(iter(shown.row.blamed_changes or ()), "")
-        names = (suspect_of(shown.row), shown.row.target, shown.brief.impact_service)
+        row, subject = shown.row, shown.key.partition("/")[2].rpartition("#")[0]
+        # The service that an operator named outweighs a mere suspicion.
+        is_named = bool(shown.brief.declared_by) and row.cause_status != "confirmed"
+        names = (
+            *([subject] if is_named else []),
+            *(suspect_of(row), row.target, subject, shown.brief.impact_service),
+        )
         return next((it for it in names if it and it in self.context.store.shown.services), "")
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
@@ -178,7 +184,7 @@ class IncidentView(View):
         return action not in ("service", "change") or bool(self._link(action)) or None
 
     def action_service(self) -> None:
-        """Open the suspected service in the Service view."""
+        """Open the suspected service, or else the incident's own service, in the Service view."""
         self.open_view("service", self._link("service"))
 
     def action_change(self) -> None:
