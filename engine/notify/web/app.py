@@ -143,7 +143,8 @@ class WebApp:
 
         if request.is_stream:
             return WebResponse(200, updates=current)
-        return WebResponse(200, render_page(await load(request), request.session))
+        content = await load(request)
+        return WebResponse(content.status, render_page(content, request.session))
 
     async def _login(self, request: WebRequest) -> WebResponse:
         token = _token_of(request)

@@ -54,6 +54,8 @@ class Page(NamedTuple):
     has_navigation: bool = True
     reload_s: int = 0
     """The interval at which a browser without JavaScript reloads the page, or 0 for never."""
+    status: int = 200
+    """The HTTP status: 202 while the engine is still working on the content."""
 
 
 PageSource = Callable[[], Awaitable[Page | None]]

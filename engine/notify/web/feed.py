@@ -26,6 +26,10 @@ _Query = TypeVar("_Query", bound=Hashable)
 _Answer = TypeVar("_Answer")
 
 
+class AnswerPendingError(QueryFailed):
+    """The engine is still working on its first answer to a query."""
+
+
 class _CachedAnswer(NamedTuple):
     newest: "asyncio.Task[Any]"
     previous: "asyncio.Task[Any] | None"
@@ -110,7 +114,7 @@ class EngineFeed:
         await asyncio.wait([cached.newest], timeout=max(0.0, cached.asked_s + wait_s - now_s))
         finished = cached.newest if cached.newest.done() else cached.previous
         if finished is None:
-            raise QueryFailed("the engine has not answered yet")
+            raise AnswerPendingError("the engine has not answered yet")
         if isinstance(found := finished.result(), QueryFailed):
             raise QueryFailed(str(found))
         return cast("_Answer", found)

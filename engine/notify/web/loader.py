@@ -7,7 +7,7 @@ from engine.core.installation import COMMAND
 from engine.notify.summary.formatting import capitalize_first
 from engine.notify.web import controls
 from engine.notify.web.exchange import Page, WebRequest
-from engine.notify.web.feed import EngineFeed
+from engine.notify.web.feed import AnswerPendingError, EngineFeed
 from engine.notify.web.history_page import DEFAULT_PERIOD, PERIODS, history_page
 from engine.notify.web.incident_page import (
     IncidentView,
@@ -35,6 +35,8 @@ from engine.stream.state import ScreenState
 LOG_LINES = 100
 SERVICE_CHANGES = 10
 MAX_NAME_CHARACTERS = 200
+LOADING_RELOAD_S = 2
+"""How soon a browser without JavaScript asks again for a page that is still loading."""
 
 
 class PageLoader:
@@ -59,6 +61,8 @@ class PageLoader:
         number = request.query.get("id", "")[:MAX_NAME_CHARACTERS]
         try:
             view = await self.incident_view(number, state)
+        except AnswerPendingError:
+            return self._loading("incident", f"Loading incident #{number}")
         except QueryFailed as error:
             return self._notice("incident", f"Cannot show incident #{number}", str(error))
         buttons = ""
@@ -114,9 +118,15 @@ class PageLoader:
         days = next((it for it in PERIODS if str(it) == asked), DEFAULT_PERIOD)
         try:
             history = await feed.ask(feed.queries.history, HistoryQuery(days), 30)
+        except AnswerPendingError:
+            return self._loading("history", "Loading the history")
         except QueryFailed as error:
             return self._notice("history", "Cannot show the history", str(error))
         return history_page(history, days, self._zone, feed.warning)
+
+    def _loading(self, name: str, title: str) -> Page:
+        reason = "the engine is busy. This page loads by itself when the answer arrives."
+        return self._notice(name, title, reason)._replace(reload_s=LOADING_RELOAD_S, status=202)
 
     def _without_engine(self, name: str) -> Page:
         advice = f"this page reconnects by itself. On the engine's host, run {COMMAND} doctor"

@@ -100,6 +100,29 @@ async def test_nothing_is_readable_without_a_session_and_no_stream_is_opened(
         assert not engine.hub.connections
 
 
+async def test_a_page_whose_answer_is_slow_says_so_and_then_loads_by_itself(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answer, may_answer = ExampleEngine.incident, asyncio.Event()
+
+    async def slowly(engine: ExampleEngine, query: Any) -> Any:
+        await may_answer.wait()
+        return await answer(engine, query)
+
+    monkeypatch.setattr(ExampleEngine, "incident", slowly)
+    async with signed_in(tmp_path) as (_, url, browser):
+        await get(browser, url)
+        monkeypatch.setattr(feed, "FIRST_ANSWER_TIMEOUT_S", 0.0)
+        status, html = await get(browser, f"{url}incident?id=0")
+        assert (status, "Loading incident #0" in html) == (202, True)
+        assert '<meta http-equiv="refresh" content="2">' in html
+
+        async with browser.get(f"{url}incident?id=0", headers=STREAM) as updates:
+            await update_where(updates, lambda it: "Loading" in it.get("heading", ""))
+            may_answer.set()
+            await update_where(updates, lambda it: "Redis was full" in it.get("heading", ""))
+
+
 async def test_a_login_link_works_once_and_survives_a_preview(tmp_path: Path) -> None:
     async with web_interface(tmp_path) as (engine, url):
         token = login_token(engine.paths)
