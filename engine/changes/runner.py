@@ -282,7 +282,7 @@ class ChangeRecorder:
     def _unreadable(self) -> tuple[str, ...]:
         sentences = [
             *(
-                f"Changes to {it.observer.name} cannot be seen: {it.error}."
+                f"Changes to {it.observer.name} cannot be seen: {it.error.rstrip('.')}."
                 for it in self._runs
                 if it.error
             ),

@@ -4,7 +4,7 @@ The values are stored, signed or streamed, so their spelling never changes. Tran
 they are shown to people. A value without a label is shown unchanged.
 """
 
-from engine.stream.state import PROBE_SOURCE
+from engine.stream.state import PROBE_SOURCE, TimelineEntry
 
 PHASE_NO_CONTACT = "not heard"
 """The streamed phase of an agent that has sent no heartbeat."""
@@ -27,6 +27,7 @@ _STATUS_LABELS = {
     "ended by people": "closed manually",
     "ended by itself or by people": "resolved externally",
 }
+_CLOSING_LABELS = {"subsided": "without a fix", "ended by people": "by an operator"}
 _EVENT_LABELS = {
     "opened": "detected",
     "corroborated": "confirmed",
@@ -64,6 +65,13 @@ def status_label(status: str) -> str:
 def event_label(kind: str) -> str:
     """Return the label of a timeline event's kind or a ledger operation's tag."""
     return _EVENT_LABELS.get(kind, kind)
+
+
+def event_text(entry: TimelineEntry) -> str:
+    """Return the text of a timeline event for people. A ``closed`` event's text is a stored status."""
+    if entry.kind != "closed":
+        return entry.text
+    return _CLOSING_LABELS.get(entry.text) or status_label(entry.text)
 
 
 def phase_label(phase: str) -> str:

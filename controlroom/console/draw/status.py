@@ -12,6 +12,7 @@ from controlroom.console.draw.text import (
     cell_width,
     clean,
     clock,
+    cut_at_word,
     fit_to_width,
     format_short_duration,
     percent,
@@ -210,16 +211,17 @@ def banner_lines(
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
     asked = _question(store, width)
     room = max(1, limit - len(asked))
-    if len(said) > room:
-        text, role = said[room - 1]
-        said[room - 1 :] = [(f"{text} (and {len(said) - room} more notices)", role)]
+    more = f" (and {len(said) - room} more notices)" if len(said) > room else ""
+    del said[room:]
     lines: list[StyledLine] = []
     for number, (text, role) in enumerate(said):
         spare = room - len(lines) - (len(said) - number)
-        lines += [
-            StyledLine(f"banner{number}", (TextSpan(f" {part}", role),))
-            for part in wrap_and_elide(text, width - 2, 2 if spare else 1)
-        ]
+        suffix = more if number == room - 1 else ""
+        if not spare and text.startswith("▲"):  # A notice begins with what has happened.
+            parts = [cut_at_word(text, width - 2, suffix)]
+        else:
+            parts = wrap_and_elide(text + suffix, width - 2, 2 if spare else 1)
+        lines += [StyledLine(f"banner{number}", (TextSpan(f" {it}", role),)) for it in parts]
     return [*lines, *asked]
 
 

@@ -125,6 +125,16 @@ def wrap_and_elide(text: str, width: int, most: int) -> list[str]:
     return lines[:most]
 
 
+def cut_at_word(text: str, width: int, suffix: str = "") -> str:
+    """Return as many of the first words of ``text`` as fit into ``width`` cells, then ``suffix``."""
+    if cell_len(text + suffix) <= width:
+        return text + suffix
+    room = width - cell_len(f" …{suffix}")
+    if room < width // 3:
+        return fit_to_width(text, width).rstrip()
+    return f"{wrapped(text, room)[0].rstrip()} …{suffix}"
+
+
 def cell_width(spans: Iterable[TextSpan]) -> int:
     """Return the total width of ``spans`` in terminal cells."""
     return sum(cell_len(span.text) for span in spans)

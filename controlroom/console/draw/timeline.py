@@ -15,7 +15,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.row_accessors import verdict_of
 from engine.stream.event_kinds import CONSENSUS_KINDS
-from engine.stream.labels import author_label, event_label
+from engine.stream.labels import author_label, event_label, event_text
 from engine.stream.state import TimelineEntry
 
 WIDE = 74
@@ -90,7 +90,7 @@ def short_timeline_lines(
             glyph, role = mark_of(entry)
             kind = clean(event_label(entry.kind))
             who = f"{entry.who}: " if entry.kind in _OPERATOR_KINDS else ""
-            text = clean(f"{who}{entry.text}".removesuffix(": "))
+            text = clean(f"{who}{event_text(entry)}".removesuffix(": "))
             lead = (
                 TextSpan(f"{clock(entry.at_ms, zone)} ", TextRole.DIM),
                 TextSpan(f"{glyph} {fit_to_width(kind, 12)} ", role),
@@ -112,13 +112,13 @@ def entry_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
         f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {event_label(entry.kind)} by "
         f"{author_label(entry.who)}"
     )
-    return clean(f"{said}: {entry.text}")
+    return clean(f"{said}: {event_text(entry)}")
 
 
 @lru_cache(maxsize=1024)
 def _entry_lines(entry: TimelineEntry, width: int, zone: tzinfo | None) -> tuple[StyledLine, ...]:
     glyph, role = mark_of(entry)
-    kind, who, text = event_label(entry.kind), author_label(entry.who), entry.text
+    kind, who, text = event_label(entry.kind), author_label(entry.who), event_text(entry)
     kind, who, text = clean(kind), clean(who), clean(text)
     lead: tuple[TextSpan, ...] = (
         TextSpan(clock(entry.at_ms, zone) + " ", TextRole.DIM),

@@ -192,7 +192,7 @@ def plan_in_words(plan: RemediationPlan) -> str:
     undo = ", then ".join(map(undo_in_words, plan.undo)) or "none"
     reach = ", ".join(plan.reached) or "nothing else"
     reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
-    return f"{actions_in_words(plan)}; {plan.risk} risk; undo {undo}; affects {reach}"
+    return f"{actions_in_words(plan)}; {plan.risk} risk; undo: {undo}; affects {reach}"
 
 
 def undo_in_words(action: Repair) -> str:

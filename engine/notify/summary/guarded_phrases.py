@@ -64,7 +64,7 @@ def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C9
         case RenewCertificate(service):
             return "[renew|renewed] the certificate of {}", service
         case RunCommand(service, name, is_undo=True):
-            return "[run|ran] the undo of the command {} for {}", name, service
+            return "[run|ran] the undo command of {} for {}", name, service
         case RunCommand(service, name):
             return "[run|ran] the command {} for {}", name, service
         case _:

@@ -28,7 +28,7 @@ from engine.notify.web.layout import (
 )
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.event_kinds import CONSENSUS_KINDS
-from engine.stream.labels import event_label, status_label
+from engine.stream.labels import event_label, event_text, status_label
 from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentDetails
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
@@ -258,7 +258,7 @@ def _actions(view: IncidentView, extras: PageExtras, *, is_stale: bool) -> str:
 
 def _timeline(entries: Sequence[TimelineEntry], zone: tzinfo | None) -> str:
     rows = [
-        timed(it.at_ms, zone, f"<b>{text(event_label(it.kind))}</b> {text(it.text)}")
+        timed(it.at_ms, zone, f"<b>{text(event_label(it.kind))}</b> {text(event_text(it))}")
         for it in entries
         if it.kind not in CONSENSUS_KINDS
     ]

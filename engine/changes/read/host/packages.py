@@ -124,7 +124,7 @@ class PackageObserver(Observer):
     ) -> PartsReading:
         changed_ns = self._database.changed_ns()
         if not changed_ns:
-            raise CheckUnavailableError("Changes to packages are seen only with dpkg or rpm.")
+            raise CheckUnavailableError("this machine has no dpkg or rpm database")
         if changed_ns != self._changed_ns:
             self._changed_ns = changed_ns
             self._parts.clear()
@@ -228,7 +228,7 @@ def _rpm(*arguments: str) -> list[list[str]]:
             check=False,
         )
     except (OSError, subprocess.SubprocessError) as error:
-        raise CheckUnavailableError(f"The packages cannot be read with rpm: {error}.") from None
+        raise CheckUnavailableError(f"rpm failed: {error}") from None
     return [
         it.split("\t") for it in done.stdout.decode(errors="replace").splitlines() if "\t" in it
     ]

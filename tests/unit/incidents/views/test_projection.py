@@ -75,7 +75,7 @@ DIAGNOSIS_SAID = IncidentDiagnosed(
     (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, (EVIDENCE,)),),
 )
 PLAN_SAID = (
-    "restart payments (pid 4711, release 1.0.0); low risk; undo none; "
+    "restart payments (pid 4711, release 1.0.0); low risk; undo: none; "
     "affects gateway, orders, payments"
 )
 
