@@ -62,6 +62,8 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
             module = import_module(f"engine.remediation.orchestrators.{_folder(kind)}.{part}")
             has = inspect.signature(getattr(module, function))
             wanted = inspect.signature(getattr(protocols[part], function))
-            assert len(has.parameters) == len(wanted.parameters) - 1, (part, function)
+            # Further parameters must be optional, because the registry does not pass them.
+            passed = list(wanted.parameters)[1:]
+            assert len(has.bind(*passed).arguments) == len(passed), (part, function)
             is_awaited = inspect.iscoroutinefunction(getattr(protocols[part], function))
             assert inspect.iscoroutinefunction(getattr(module, function)) == is_awaited
