@@ -330,7 +330,7 @@ def parse_question(
     ideas, unknown, heard, others = read.concepts, read.unknown, read.keywords, read.others
     found |= read.services
     aim, asking = next((it for it in _INTENT_RULES if it[1] <= ideas), (None, frozenset[Concept]()))
-    if asking == {Concept.IS} and (measure := _MEASURE.search(plain)):
+    if asking == frozenset({Concept.IS}) and (measure := _MEASURE.search(plain)):
         unknown.append(measure[1])
     if aim not in AGGREGATE_INTENTS:
         unknown += [it for it in others if it.isdigit()]

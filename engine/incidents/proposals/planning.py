@@ -68,7 +68,7 @@ def _find_incident(query: PlanQuery, machine: IncidentStateMachine) -> IncidentL
         found = [it for it in found if query.incident == it.key or it.key.endswith(f"#{number}")]
         if not found:
             raise Malformed(f"incident {query.incident!r} is not open. Choose from: {keys}")
-    elif (own := machine.incident_about(query.service)) in found and own is not None:
+    elif (own := machine.incident_about(query.service)) is not None and own in found:
         return own
     if len(found) > 1:
         raise Malformed(f"no open incident is about {query.service!r}. Name one of: {keys}")

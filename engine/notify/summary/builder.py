@@ -265,14 +265,14 @@ def suspects_of(
         return
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
-    for it in hypotheses[:MAX_SUSPECTS]:
+    for rank, it in enumerate(hypotheses[:MAX_SUSPECTS]):
         if council is None or council.manifest.spec(it.service) is not None:
             found = describe_hypothesis(it, council, reads)
             # An orchestrator's finding says what is wrong, so only the service has to be certain.
             permille = sum(
                 one.probability_permille for one in hypotheses if one.service == it.service
             )
-            is_named = it is hypotheses[0] and found.complaint and permille >= SURE_PERMILLE
+            is_named = rank == 0 and found.complaint and permille >= SURE_PERMILLE
             yield replace(found, is_sure=True) if is_named else found
 
 
