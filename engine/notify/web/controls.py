@@ -42,9 +42,8 @@ def incident_controls(session: Session | None, row: IncidentRow, state: ScreenSt
     return (
         f'<div class="buttons">{_button("approve", "Approve fix", "primary", approve, **plan)}'
         f"{_button('reject', 'Reject', 'danger', reject, **plan)}</div>"
-        f"{paragraph(f'{IF_REJECTED} {IF_UNANSWERED}', 'hint')}"
         f'<details><summary>Acknowledge or freeze</summary><div class="buttons">{others}</div>'
-        f"{paragraph(IF_FROZEN, 'hint')}</details>"
+        f"{paragraph(f'{IF_UNANSWERED} {IF_FROZEN}', 'hint')}</details>"
     )
 
 

@@ -131,4 +131,5 @@ def test_a_phone_says_what_a_rejection_a_freeze_and_no_answer_do():
     html = incident_controls(Session(operator="ann", device="phone"), state.incident, state)
 
     visible = re.sub(r'<div class="confirmation" hidden>.*?</div>', "", html)
-    assert all(it in visible for it in (IF_REJECTED, IF_UNANSWERED, IF_FROZEN))
+    assert all(it in visible for it in (IF_UNANSWERED, IF_FROZEN))
+    assert IF_REJECTED in html  # The confirmation of a rejection has it.
