@@ -100,6 +100,14 @@ def suspected_release_ms(window: SlidingWindow, service: str, since_ms: int) -> 
     return suspected_since_ms(window, service, settings=False)
 
 
+def needs_revert_in_repository(window: SlidingWindow, service: str) -> bool:
+    """Check whether a change of ``service`` is blamed, and Argo CD or Flux would undo any fix."""
+    state = window.changes.state(service)
+    if state is None or state.owner is None or state.owner.tool == ChangeKind.HELM:
+        return False
+    return any(it.standing is Standing.BLAMED for it in suspected(window, (service,)))
+
+
 def allows_rollback(window: SlidingWindow, service: str) -> bool:
     """Check whether ``RollBack`` may act on ``service``, because no ``RevertChange`` replaces it."""
     release, state = judged_release(window, service), window.changes.state(service)

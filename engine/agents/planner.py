@@ -14,6 +14,7 @@ from itertools import islice
 
 from engine.agents import background_operations, diagnosis
 from engine.agents.assessment import has_valid_expiry
+from engine.agents.change_suspects import needs_revert_in_repository
 from engine.agents.changes.diagnosis import (
     MAX_HOLD_MS,
     awaits_change_log,
@@ -278,6 +279,8 @@ class AgentPlanner:
         if is_widespread_failure(self._window, suspect, now.unix_ms):
             return False  # A widespread failure is not a startup that will end by itself.
         if not restart_block_reason(self._window, suspect, now.unix_ms):
+            return False
+        if needs_revert_in_repository(self._window, suspect):
             return False
         since_ms = self._stopwatch.awaited(incident, now).unix_ms
         users_fail = user_impact_since_ms(self._window, now.unix_ms) is not None

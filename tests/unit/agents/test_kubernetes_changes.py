@@ -189,3 +189,22 @@ def test_a_finding_stays_the_cause_if_only_the_kind_of_fault_is_uncertain(other,
     cause = next(suspects_of(site.incidents[0], site.council))
 
     assert (cause.complaint, cause.is_sure) == (found.in_words, is_sure)
+
+
+def test_a_blamed_release_that_only_its_repository_can_revert_is_escalated_while_it_starts():
+    site = ClusterSite("argo-cd")
+    site.deploy_without_saved_state(ChangeKind.RELEASE, "image", "2")
+    site.traffic.per_s = 0
+    site.fail_users()
+    starting = {"alive": False, "started_ms": 0, "run": "", "phase": OrchestratorPhase.STARTING}
+    site.processes[WEB] = replace(site.processes[WEB], may_take_ms=120_000, **starting)
+    missing = OrchestratorFinding(
+        OrchestratorFindingKind.NO_IMAGE, "Deployment web", site.now_ms, is_new_release=True
+    )
+    site.rollout = {"complaints": (missing,)}
+    site.run_until(lambda: site.incidents and site.incidents[-1].last_diagnosis, 120)
+
+    site.run(30)
+
+    assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
+    assert not site.proposed()
