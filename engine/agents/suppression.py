@@ -9,7 +9,9 @@ an incident.
 
 from collections.abc import Collection, Mapping, Sequence
 
+from engine.agents.change_suspects import judged_release
 from engine.agents.check_causes import restart_cannot_fix
+from engine.changes.verdicts.blame import Standing
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.lifecycle import (
     ON_DEMAND,
@@ -182,6 +184,10 @@ def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> s
         return f"it is {ON_DEMAND}"
     if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
         return ""  # It has finished starting and is failing.
+    if isinstance(action, RollBack) and view.is_in_grace(now_ms):
+        release = judged_release(window, action.service)
+        if release is not None and release.standing is Standing.BLAMED:
+            return ""  # Its verdict already shows that the release will not start.
     was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
     if (
         was_slow

@@ -208,3 +208,21 @@ def test_a_blamed_release_that_only_its_repository_can_revert_is_escalated_while
 
     assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
     assert not site.proposed()
+
+
+def test_an_unhealthy_template_is_rolled_back_before_the_grace_period_of_its_pods_ends():
+    site = ClusterSite()
+    site.deploy_without_saved_state(ChangeKind.KUBERNETES, "template", "2")
+    site.traffic.per_s = 0
+    site.fail_users()
+    starting = {"alive": False, "started_ms": 0, "run": "", "phase": OrchestratorPhase.STARTING}
+    site.processes[WEB] = replace(site.processes[WEB], may_take_ms=120_000, **starting)
+    missing = OrchestratorFinding(
+        OrchestratorFindingKind.MISSING, "StorageClass fast", site.now_ms, is_new_release=True
+    )
+    site.rollout = {"complaints": (missing,)}
+    site.run_until(lambda: site.incidents and site.incidents[-1].last_diagnosis, 120)
+
+    site.run(10)
+
+    assert site.proposed() == {RollBack}
