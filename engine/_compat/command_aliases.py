@@ -47,6 +47,8 @@ def current_flag(word: str, flags: Collection[str], renamed: Mapping[str, str]) 
         return word
     released = {flag: flag for flag in flags if flag not in aliases.values()} | aliases
     matches = [name] if name in released else [old for old in released if old.startswith(name)]
+    # A later flag such as --prometheus-tenant leaves the abbreviations of --prometheus alone.
+    matches = [it for it in matches if not any(it.startswith(f"{stem}-") for stem in matches)]
     return f"{released[matches[0]]}{equals}{value}" if len(matches) == 1 else word
 
 

@@ -58,6 +58,7 @@ def test_every_released_command_line_gives_the_same_namespace() -> None:
     [
         ("demo --notify a --agent-fault kill-primary", "up --tell a --against-swarm kill-primary"),
         ("connect --mode ask --install", "connect --may ask --keep"),
+        ("connect --prometheus u", "connect --prom u"),
         ("unfreeze --data-dir=d", "thaw --run-dir=d"),
         ("maintenance start a --reason disks", "pause a --why disks"),
         ("maintenance list", "pause"),
