@@ -11,6 +11,7 @@ from engine.checks.evidence.model import (
     ProcessState,
     ServiceEvidence,
     SnapshotTrigger,
+    SocketGroup,
     StackFrame,
     StackGroup,
 )
@@ -127,6 +128,25 @@ def _process(process: ProcessState) -> str:
     return f"{process.pid} {process.name}: {'; '.join(parts)}"
 
 
+def _descriptors(process: ProcessState) -> Iterator[str]:
+    if process.descriptors:
+        total = sum(count for _, count in process.descriptors)
+        shown = f"more than {total}, of which" if process.has_more_descriptors else f"{total}:"
+        types = ", ".join(f"{kind} {count}" for kind, count in process.descriptors)
+        yield f"open descriptors {shown} {types}"
+    if process.sockets:
+        yield f"sockets: {'; '.join(map(_sockets, process.sockets))}"
+
+
+def _sockets(group: SocketGroup) -> str:
+    if group.server is not None:
+        return f"{group.count} {group.state} to {_peer(group.server)}"
+    clients = "" if group.state == "LISTEN" else " from clients"
+    return f"{group.count} {group.state}" + (
+        f"{clients} on port {group.port}" if group.port else ""
+    )
+
+
 def _everything(snapshot: EvidenceSnapshot) -> Iterator[str]:
     yield "Findings:" if snapshot.findings else "Findings: none"
     for finding in snapshot.findings:
@@ -140,7 +160,9 @@ def _everything(snapshot: EvidenceSnapshot) -> Iterator[str]:
     yield from filter(None, (it(snapshot.top, MAX_TOP) for it in (top_cpu, top_memory, top_io)))
     for service in snapshot.services:
         yield f"Processes of {service.service}:{'' if service.processes else ' none found'}"
-        yield from (f"  {_process(it)}" for it in service.processes)
+        for process in service.processes:
+            yield f"  {_process(process)}"
+            yield from (f"    {it}" for it in _descriptors(process))
         for group in service.stacks:
             pids = ", ".join(map(str, group.pids))
             yield f"  Stack of {counted(group.threads, 'thread')} (pid {pids}; {group.tool}):"

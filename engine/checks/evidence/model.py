@@ -53,6 +53,17 @@ class Peer(msgspec.Struct, frozen=True, omit_defaults=True):
     """The monitored service that listens there, if it runs on the same machine."""
 
 
+class SocketGroup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The sockets of one process that have the same state and the same other end."""
+
+    count: int
+    state: str
+    """A TCP state such as ``CLOSE_WAIT``, or the kind of a socket that is not a TCP connection."""
+    server: Peer | None = None
+    port: int = 0
+    """The process's own port, if the sockets listen or were accepted there."""
+
+
 class ProcessState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One process of a service."""
 
@@ -71,6 +82,12 @@ class ProcessState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     connected_to: tuple[Peer, ...] = ()
     clients: int = 0
     """Number of TCP connections that the process has accepted."""
+    descriptors: tuple[tuple[str, int], ...] = ()
+    """Each type of open descriptor with its number, most frequent first. Empty if unreadable."""
+    has_more_descriptors: bool = False
+    """Whether the process has more descriptors than were examined."""
+    sockets: tuple[SocketGroup, ...] = ()
+    """The largest groups, largest first."""
 
 
 class ServiceEvidence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from engine.checks.evidence.describe import full_lines, summary_lines
-from engine.checks.evidence.model import EvidenceSnapshot, StackFrame
+from engine.checks.evidence.model import EvidenceSnapshot, ProcessState, StackFrame
 from engine.checks.evidence.stacks import SLOW_LOG
 from engine.checks.model import CheckFinding, CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
@@ -16,6 +16,8 @@ from engine.telemetry.check_results import REPORT_STALE_MS
 MAX_FINDINGS = 40
 MAX_RELEASES = 3
 MAX_PROCESSES = 12
+MAX_DETAILED = 2
+"""In a result about all services, only this many processes of each show their descriptors."""
 MAX_STACKS = 3
 MAX_FRAMES = 14
 INNER_FRAMES = 4
@@ -75,7 +77,7 @@ def describe_snapshot(snapshot: EvidenceSnapshot, query: SnapshotQuery) -> tuple
     shortened = [
         replace(
             it,
-            processes=it.processes[:MAX_PROCESSES],
+            processes=_shown(it.processes, MAX_PROCESSES if query.service else MAX_DETAILED),
             stacks=tuple(replace(s, frames=_main_frames(s.frames)) for s in it.stacks[:MAX_STACKS]),
             gaps=(*it.gaps, *_omitted(it.processes)),
         )
@@ -87,7 +89,26 @@ def describe_snapshot(snapshot: EvidenceSnapshot, query: SnapshotQuery) -> tuple
     )
     absent = query.service and not services
     note = [f"The snapshot has no processes of {query.service}."] if absent else []
+    read = (it for it in snapshot.services if query.service in ("", it.service))
+    if silent := [it.service for it in read if it.processes and not (it.stacks or it.gaps)]:
+        note.append(
+            f"No stack of {', '.join(silent)} was read. Only Python, Java and PHP-FPM processes "
+            "have a stack tool here. For a native program, an operator can run `gdb -p PID -batch "
+            "-ex 'thread apply all bt'`, which pauses the process."
+        )
     return (*summary, *note, *details)
+
+
+def _shown(processes: Sequence[ProcessState], detailed: int) -> tuple[ProcessState, ...]:
+    """Return the first processes and those with the most descriptors, of which ``detailed`` list them."""
+    ranked = sorted(processes, key=lambda it: -sum(count for _, count in it.descriptors))
+    kept = [*dict.fromkeys(it.pid for it in (*ranked[:MAX_DETAILED], *processes))][:MAX_PROCESSES]
+    listing = [it.pid for it in ranked if it.pid in kept][:detailed]
+    return tuple(
+        it if it.pid in listing else replace(it, descriptors=(), sockets=())
+        for it in processes
+        if it.pid in kept
+    )
 
 
 def _main_frames(frames: Sequence[StackFrame]) -> tuple[StackFrame, ...]:

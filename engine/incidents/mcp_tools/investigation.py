@@ -310,8 +310,10 @@ TOOLS: Sequence[InvestigationTool[Any]] = (
     InvestigationTool(
         "processes",
         "See what a service's processes are doing: their state, the addresses that they are "
-        "connected to or waiting for, their stack traces, and the programs that use the most CPU, "
-        "memory and disk on the machine. Use it when a service hangs or is slow and logs nothing.",
+        "connected to or waiting for, their open descriptors by type, their sockets by state and "
+        "peer, and the programs that use the most CPU, memory and disk on the machine. Has stack "
+        "traces only for Python, Java and PHP-FPM, not for Node.js or Go. Use it when a service "
+        "hangs, leaks or is slow and logs nothing.",
         *(takes.ProcessesArguments, _processes, True),
     ),
     InvestigationTool(

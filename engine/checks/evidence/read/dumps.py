@@ -33,6 +33,18 @@ _FPM_MASTER = re.compile(r"php-fpm[\d.]*: master process \((/[^)]+)\)")
 _FPM_SETTING = re.compile(
     r"""^\s*(?:\[(.+)\]|(include|slowlog)\s*=\s*["']?([^\s;"']+))""", re.MULTILINE
 )
+_GO_NOTE = b"\x04\0\0\0Go\0\0"
+"""The type and the name of the ELF note with a Go program's build id."""
+_GO_NOTE_WITHIN_BYTES = 32 << 10
+NO_NODE_STACK = (
+    "Node.js shows its stack only to a debugger, which opens a port and pauses the process. An "
+    "operator can run `node inspect -p PID` where the process runs, and enter `pause`, `bt` and `cont`."
+)
+NO_GO_STACK = (
+    "a Go program shows its goroutines only if it serves pprof, or when it is ended. An operator can "
+    "pass its URL /debug/pprof/goroutine to `go tool pprof -traces`, or run `kill -QUIT PID`, which "
+    "prints all stacks to standard error and ends the process."
+)
 
 StackDump = Callable[[float], list[ThreadStack]]
 """Returns stacks before a deadline on the monotonic clock, or raises ``CheckUnavailableError``."""
@@ -50,6 +62,17 @@ def dump_for(pid: int, container: str) -> StackDump | None:
     if program.startswith("python") or "/libpython3" in libraries:
         return partial(_python, pid)
     return None
+
+
+def why_no_dump(pid: int) -> str:
+    """Return why a Node.js or Go process has no safe stack tool and what an operator can do, or ""."""
+    program = Path(proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")).name
+    if program in ("node", "nodejs"):
+        return NO_NODE_STACK
+    with suppress(OSError), Path(f"/proc/{pid}/exe").open("rb") as executable:
+        if _GO_NOTE in executable.read(_GO_NOTE_WITHIN_BYTES):
+            return NO_GO_STACK
+    return ""
 
 
 def _python(pid: int, deadline_s: float) -> list[ThreadStack]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.evidence.describe import MAX_TOP
 from engine.checks.evidence.model import EvidenceSnapshot, ServiceEvidence
-from engine.checks.evidence.read.dumps import dump_for
+from engine.checks.evidence.read.dumps import dump_for, why_no_dump
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.evidence.stacks import ThreadStack, group_stacks
 from engine.checks.host.processes import ProgramUsage
@@ -74,6 +74,8 @@ def _dump(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     except OSError:
         return []
     dump = dump_for(pid, container)
+    if dump is None and (reason := why_no_dump(pid)):
+        raise CheckUnavailableError(reason)
     return dump(deadline_s) if dump else []
 
 

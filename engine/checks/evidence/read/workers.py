@@ -3,12 +3,14 @@
 import ipaddress
 import os
 import sys
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import (
+    MAX_DESCRIPTORS,
     decode_address,
     local_addresses,
     network_of,
@@ -17,14 +19,27 @@ from engine.checks.datastores.read.processes import (
     socket_inodes,
 )
 from engine.checks.datastores.read.socket_tables import plain_address, unix_peers
-from engine.checks.evidence.model import Peer, ProcessState
+from engine.checks.evidence.model import Peer, ProcessState, SocketGroup
 from engine.checks.host.read import proc
 
 MAX_PROCESSES = 64
 MAX_THREADS = 128
 MAX_PEERS = 16
+MAX_SOCKET_GROUPS = 8
 _STATES = {"R": "running", "S": "sleeping", "D": "blocked", "Z": "zombie", "T": "stopped"}
 _ESTABLISHED, _CONNECTING, _LISTENING = "01", "02", "0A"
+_TCP_STATES = {
+    "01": "ESTABLISHED", "02": "SYN_SENT", "03": "SYN_RECV", "04": "FIN_WAIT1", "05": "FIN_WAIT2",
+    "07": "CLOSE", "08": "CLOSE_WAIT", "09": "LAST_ACK", "0A": "LISTEN", "0B": "CLOSING",
+}  # fmt: skip
+_DESCRIPTOR_TYPES = (
+    ("socket:", "socket"),
+    ("pipe:", "pipe"),
+    (("/memfd:", "/dev/shm/"), "shared memory"),  # noqa: S108 - Only compared.
+    ("/dev/", "device"),
+    ("/", "file"),
+    ("anon_inode:", "event or timer"),
+)
 _ON_DESCRIPTOR, _POLL = {
     # read, write, connect, sendto, recvfrom and recvmsg; poll, a poll that resumed after a stop, and ppoll.
     "x86_64": ({"0", "1", "42", "44", "45", "47"}, {"7", "219", "271"}),
@@ -58,7 +73,8 @@ class _Network:
         }
         self.ports = {port for _, port in self.listeners.values()}
         self.addresses = local_addresses(pid)
-        named = (it.split() for it in proc_text(pid, "net/unix").splitlines()[1:])
+        named = [it.split() for it in proc_text(pid, "net/unix").splitlines()[1:]]
+        self.unix = {int(it[6]) for it in named if len(it) > 6 and it[6].isdigit()}
         self.unix_servers = {int(it[6]) for it in named if len(it) > 7 and it[6].isdigit()}
         self.unix_peers: dict[int, int] = {}
         with suppress(OSError):
@@ -103,7 +119,10 @@ class WorkerReader:
         return self._networks[key]
 
     def _process(self, pid: int, name: str, fields: list[str], *, is_worker: bool) -> ProcessState:
-        network, inodes = self._network(pid), sorted(socket_inodes(pid))
+        network, numbers = self._network(pid), proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS + 1)
+        links = (proc.link(f"/proc/{pid}/fd/{it}") for it in numbers[:MAX_DESCRIPTORS])
+        targets = list(filter(None, links))
+        inodes = sorted({int(it[8:-1]) for it in targets if it.startswith("socket:[")})
         peers = {it: peer for it in inodes if (peer := self._peer(network, it))}
         awaited = (
             _awaited_socket(pid, it) for it in proc.entries(f"/proc/{pid}/task", MAX_THREADS)
@@ -119,7 +138,27 @@ class WorkerReader:
             waits_for=tuple(peers[it] for it in awaited if it in peers)[:MAX_PEERS],
             connected_to=tuple(dict.fromkeys(peers.values()))[:MAX_PEERS],
             clients=sum(it.state == _ESTABLISHED for it in accepted),
+            descriptors=tuple(Counter(map(_descriptor_type, targets)).most_common()),
+            has_more_descriptors=len(numbers) > MAX_DESCRIPTORS,
+            sockets=self._socket_groups(network, inodes, peers),
         )
+
+    def _socket_groups(
+        self, network: _Network, inodes: Sequence[int], peers: dict[int, Peer]
+    ) -> tuple[SocketGroup, ...]:
+        """Count sockets by state and server. Accepted connections are counted by their own port."""
+        counts = Counter[tuple[str, Peer | None, int]]()
+        for inode in inodes:
+            if (tcp := network.tcp.get(inode)) is None:
+                kind = "Unix" if inode in network.unix else "other (such as UDP or closed TCP)"
+                counts[kind, peers.get(inode), 0] += 1
+                continue
+            state, port = _TCP_STATES.get(tcp.state, tcp.state), int(tcp.local[-4:], 16)
+            if port in network.ports:
+                counts[state, None, port] += 1
+            else:
+                counts[state, peers.get(inode) or self._server(network, tcp), 0] += 1
+        return tuple(SocketGroup(n, *key) for key, n in counts.most_common(MAX_SOCKET_GROUPS))
 
     def _peer(self, network: _Network, inode: int) -> Peer | None:
         """Return the server at the other end of a socket, or None if the socket is not a client's."""
@@ -131,6 +170,9 @@ class WorkerReader:
             return None
         if _endpoint(tcp.local)[1] in network.ports:
             return None
+        return self._server(network, tcp)
+
+    def _server(self, network: _Network, tcp: _TcpSocket) -> Peer:
         host, port = _endpoint(tcp.remote)
         if ipaddress.ip_address(host).is_loopback or host in network.addresses:
             candidates = [network]
@@ -144,6 +186,12 @@ class WorkerReader:
         }
         address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         return Peer(address, owners.pop() if len(owners) == 1 else "")
+
+
+def _descriptor_type(target: str) -> str:
+    """Return the type of a descriptor from the target of its link in ``/proc``."""
+    kind = next((name for prefix, name in _DESCRIPTOR_TYPES if target.startswith(prefix)), "other")
+    return "deleted file" if kind == "file" and target.endswith(" (deleted)") else kind
 
 
 def _awaited_socket(pid: int, thread: str) -> int:

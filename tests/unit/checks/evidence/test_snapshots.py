@@ -31,6 +31,7 @@ from engine.checks.evidence.model import (
     snapshot_digest,
 )
 from engine.checks.evidence.read import store
+from engine.checks.evidence.read.dumps import NO_NODE_STACK
 from engine.checks.evidence.read.store import SnapshotStore
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.evidence.selection import MAX_REQUESTS_PER_MINUTE, RequestLimiter
@@ -281,3 +282,50 @@ def test_the_store_is_bounded_and_skips_a_changed_file(
 
     assert len(files) == 3
     assert len(list(SnapshotStore(tmp_path).read())) == 2
+
+
+LEAKING = """\
+import socket, sys, tempfile
+files = [tempfile.TemporaryFile() for _ in range(5)]
+leaked = [socket.create_connection(("127.0.0.1", int(sys.argv[1]))) for _ in range(3)]
+own = socket.create_server(("127.0.0.1", 0))
+print(own.getsockname()[1], flush=True)
+client = own.accept()
+print([it.recv(1) for it in leaked], flush=True)
+input()
+"""
+
+
+def test_descriptors_are_counted_by_type_and_sockets_by_state_without_client_addresses() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port, pipe = server.getsockname()[1], subprocess.PIPE
+        command = [sys.executable, "-c", LEAKING, str(port)]
+        with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe) as leaking:
+            own = int(leaking.stdout.readline())
+            with socket.create_connection(("127.0.0.1", own), source_address=("127.0.0.9", 0)):
+                for _ in range(3):
+                    server.accept()[0].close()
+                leaking.stdout.readline()
+                processes = processes_of(leaking.pid)
+            leaking.kill()
+    service = ServiceEvidence(service="it", processes=processes)
+    shown = "\n".join(full_lines(replace(EMPTY, services=(service,))))
+
+    assert dict(processes[0].descriptors) == {"deleted file": 5, "socket": 5, "pipe": 3}
+    assert "open descriptors 13: " in shown
+    assert f"sockets: 3 CLOSE_WAIT to 127.0.0.1:{port}; " in shown
+    assert f"1 ESTABLISHED from clients on port {own}" in shown
+    assert "127.0.0.9" not in shown
+
+
+@pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
+async def test_a_runtime_without_a_stack_tool_says_how_to_get_a_stack(tmp_path: Path) -> None:
+    command = ["node", "-e", "console.log(); process.stdin.resume()"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:  # noqa: ASYNC220
+        node.stdout.readline()
+        recorder = recorder_of(tmp_path, ServiceTarget(name="api", pids=(node.pid,)))
+        snapshot = await recorder.read_now(["api"])
+        node.kill()
+
+    assert snapshot.services[0].gaps == (f"Stacks are missing: {NO_NODE_STACK}",)
+    assert not snapshot.gaps
