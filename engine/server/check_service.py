@@ -69,7 +69,9 @@ async def run_checks(
     async with serve_check_socket(paths.checks_socket, scheduler), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(scheduler.run())
         if evidence is not None and settings.checks.host and checks_machine:
-            evidence.machine = MachineView(lambda: scheduler.report, services)
+            evidence.machine = MachineView(
+                lambda: scheduler.report, services, lambda: scheduler.collectors
+            )
         try:
             yield scheduler
         finally:

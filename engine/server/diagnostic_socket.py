@@ -1,11 +1,13 @@
 """The socket on which the actuator answers the diagnostic queries that need its credentials.
 
 A client sends one query as a line of JSON and receives one line. The actuator only reads: it takes
-a snapshot of its machine, or lists objects of a monitored Kubernetes namespace.
+a snapshot of its machine, lists objects of a monitored Kubernetes namespace, or returns the requests
+and database sessions that its checks have read.
 """
 
 import asyncio
 import time
+from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from itertools import islice
 from pathlib import Path
@@ -14,11 +16,20 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import structlog
 
+from engine.checks.collector import Collector
 from engine.config.loader import settings_of
 from engine.core.paths import DataPaths
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.socket_file import call_socket, serve_socket
 from engine.server.evidence_recorder import EvidenceRecorder
-from engine.stream.queries import Diagnostics, KubernetesQuery, QueryFailed, SnapshotQuery
+from engine.stream.queries import (
+    Diagnostics,
+    KubernetesQuery,
+    QueryFailed,
+    RequestsQuery,
+    SessionsQuery,
+    SnapshotQuery,
+)
 
 if TYPE_CHECKING:
     from engine.checks.evidence.model import EvidenceSnapshot
@@ -33,6 +44,8 @@ MAX_WAITING = 8
 MAX_ANSWER_BYTES = 1 << 20
 MAX_LINES = 400
 MAX_LINE_CHARS = 600
+
+ActuatorQuery = SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery
 
 log = structlog.get_logger()
 
@@ -72,12 +85,16 @@ class _Reader:
 
     async def _reply(self, line: bytes) -> _Reply:
         try:
-            query = msgspec.json.decode(line, type=SnapshotQuery | KubernetesQuery)
+            query = msgspec.json.decode(line, type=ActuatorQuery)
             async with self._turn:
                 if isinstance(query, SnapshotQuery):
                     found = await self._snapshot(query)
-                else:
+                elif isinstance(query, KubernetesQuery):
                     found = await _kubernetes(self._paths, query)
+                elif isinstance(query, RequestsQuery):
+                    found = await run_in_daemon_thread(_requests, self._collectors(), query)
+                else:
+                    found = await run_in_daemon_thread(_sessions, self._collectors(), query)
         except (QueryFailed, msgspec.DecodeError) as error:
             return _Reply(error=str(error))
         except Exception:
@@ -86,6 +103,11 @@ class _Reader:
             return _Reply(error="the query failed; the actuator's log has the details")
         lines = tuple(it[:MAX_LINE_CHARS] for it in found.lines[:MAX_LINES])
         return _Reply(Diagnostics(lines, found.missing))
+
+    def _collectors(self) -> Sequence[Collector]:
+        if self._evidence.machine is None:
+            raise QueryFailed("this cannot be read, because the host's checks are off")
+        return self._evidence.machine.collectors()
 
     async def _snapshot(self, query: SnapshotQuery) -> Diagnostics:
         from engine.incidents.diagnostics.machine import describe_snapshot
@@ -100,6 +122,39 @@ class _Reader:
             raise QueryFailed("processes cannot be read, because the host's checks are off")
         self._last = (time.monotonic(), query.service, snapshot)
         return Diagnostics(describe_snapshot(snapshot, query))
+
+
+def _requests(collectors: Sequence[Collector], query: RequestsQuery) -> Diagnostics:
+    from engine.checks.traffic.collectors import TrafficCollector
+    from engine.incidents.diagnostics.requests import describe_requests
+
+    for it in collectors:
+        if isinstance(it, TrafficCollector):
+            return describe_requests(*it.requests(query.service, query.from_ms, query.to_ms), query)
+    return describe_requests((), {}, query)
+
+
+def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnostics:
+    """Describe the sessions that the checks read last. Nothing is sent to a database."""
+    from engine.checks.datastores.read.sql_collector import SqlCollector
+    from engine.incidents.diagnostics.sessions import describe_sessions
+
+    readers = {it.service: it.last_sessions for it in collectors if isinstance(it, SqlCollector)}
+    names = [it for it in readers if query.service in ("", it)]
+    if not names:
+        raise QueryFailed(
+            "sessions are known only of the PostgreSQL, MySQL and MariaDB servers that the engine's "
+            f"machine checks: {', '.join(readers) or 'none'}"
+        )
+    lines, missing = list[str](), list[str]()
+    for name in names:
+        if (last := readers[name]()) is None:
+            missing.append(f"{name} has not been read. The tool checks has the reason.")
+        else:
+            found = describe_sessions(name, last[1], last[0], time.time_ns() // 1_000_000)
+            lines += found.lines
+            missing += found.missing
+    return Diagnostics(tuple(lines), tuple(missing))
 
 
 async def _kubernetes(paths: DataPaths, query: KubernetesQuery) -> Diagnostics:
@@ -169,7 +224,7 @@ def serve_diagnostic_socket(
     return serve_socket(paths.diagnostics_socket, _Reader(paths, evidence).attend, shared=True)
 
 
-async def query_actuator(path: Path, query: SnapshotQuery | KubernetesQuery) -> Diagnostics:
+async def query_actuator(path: Path, query: ActuatorQuery) -> Diagnostics:
     """Send a query to the actuator's socket ``path`` and return the answer.
 
     Raises:

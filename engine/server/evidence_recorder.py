@@ -13,7 +13,7 @@ import msgspec
 import structlog
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
+from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.evidence.model import (
     EvidenceSnapshot,
     SnapshotTrigger,
@@ -59,10 +59,11 @@ class SnapshotReceipt(msgspec.Struct, frozen=True, tag="stored"):
 
 
 class MachineView(NamedTuple):
-    """The current check results and services of this machine."""
+    """The current check results, services and collectors of this machine."""
 
     report: Callable[[], CheckReport]
     services: Callable[[], Sequence[ServiceTarget]]
+    collectors: Callable[[], Sequence[Collector]] = tuple
 
 
 class EvidenceRecorder:

@@ -23,6 +23,8 @@ from engine.stream.queries import (
     MetricsQuery,
     PromqlQuery,
     QueryFailed,
+    RequestsQuery,
+    SessionsQuery,
     SnapshotQuery,
     StatusQuery,
     TracesQuery,
@@ -78,7 +80,7 @@ class LiveDiagnostics:
                 return await self._read(partial(stored.stored_summary, ledger, query))
             case SnapshotQuery() if query.incident:
                 return await self._read(partial(stored.saved_snapshots, ledger, query, now_ms))
-            case SnapshotQuery() | KubernetesQuery():
+            case SnapshotQuery() | KubernetesQuery() | RequestsQuery() | SessionsQuery():
                 return await query_actuator(self._paths.diagnostics_socket, query)
             case PromqlQuery():
                 async with self._promql_turn:

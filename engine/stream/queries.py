@@ -103,6 +103,22 @@ class TracesQuery(PeriodQuery, frozen=True, kw_only=True, tag="traces"):
     """If false, the spans' error messages are left out."""
 
 
+class RequestsQuery(PeriodQuery, frozen=True, kw_only=True, tag="requests"):
+    """Asks for ``Diagnostics`` with single requests from the access logs of the engine's machine."""
+
+    status: str = "any"
+    """``any``, ``failed``, ``slow``, a class such as ``5xx``, or a status such as ``502``."""
+    around_ms: int = 0
+    """The time around which requests are listed. With 0, that of the first failed or slow one."""
+    limit: int = 40
+
+
+class SessionsQuery(StreamQuery, frozen=True, tag="sessions"):
+    """Asks for ``Diagnostics`` with the sessions of one SQL database or of all, as the checks read them."""
+
+    service: str = ""
+
+
 class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):
     """Asks for ``Diagnostics`` with the processes and stacks in a snapshot of evidence."""
 
@@ -262,6 +278,8 @@ DiagnosticQuery = (
     | SnapshotQuery
     | KubernetesQuery
     | PromqlQuery
+    | RequestsQuery
+    | SessionsQuery
 )
 Query = (
     ServiceQuery
@@ -275,18 +293,19 @@ Query = (
 QUERY_KINDS = (
     *("service", "log", "changes", "change", "history", "incident"),
     *("status", "checks", "log-patterns", "metrics", "traces", "snapshot", "kubernetes", "promql"),
+    *("requests", "sessions"),
 )
 
 
 def reads_monitored_system(query: Query) -> bool:
-    """Check whether ``query`` makes the engine or the actuator use its credentials to read anew."""
+    """Check whether ``query`` returns what the engine or the actuator reads live with its credentials."""
     match query:
         case ChecksQuery():
             return query.run_now
         case SnapshotQuery():
             return not query.incident
         case _:
-            return isinstance(query, KubernetesQuery | PromqlQuery)
+            return isinstance(query, KubernetesQuery | PromqlQuery | RequestsQuery | SessionsQuery)
 
 
 class QueryFailed(Exception):

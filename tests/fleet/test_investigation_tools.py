@@ -21,7 +21,7 @@ from tests.fleet.test_ingest_endpoints import _free_port, _prometheus
 from tests.unit.incidents.mcp_tools.live_shop import live_tools
 from tests.unit.incidents.mcp_tools.recorded_shop import MARKER, OPEN_MS, write_recording
 from tests.unit.incidents.mcp_tools.test_live import SETTINGS
-from tests.unit.incidents.mcp_tools.test_recorded import REQUIRED
+from tests.unit.incidents.mcp_tools.test_recorded import LIVE_ONLY, REQUIRED
 
 pytestmark = pytest.mark.fleet
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
@@ -62,7 +62,7 @@ async def test_an_assistant_can_call_every_tool_on_a_recording(paths: DataPaths)
         }
 
     assert all(it.annotations.read_only_hint for it in tools)
-    assert {name for name, it in found.items() if it.is_error} == {"promql", "kubernetes"}
+    assert {name for name, it in found.items() if it.is_error} == LIVE_ONLY
     assert "Open incident shop/checkout#1" in found["overview"].content[0].text
     assert not any(MARKER in found[it.name].model_dump_json() for it in TOOLS if it.name in found)
     assert "--log-lines" in found["log_patterns"].content[0].text

@@ -116,6 +116,8 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     blocked_by: tuple[int, ...] = ()
     """The sessions that hold the lock or are ahead in its queue. Empty if the server does not tell."""
     waits_for_replica: bool = False
+    activity: str = ""
+    """PostgreSQL's wait event, such as ``IO DataFileRead``, or MySQL's thread state."""
     is_monitor: bool = False
     """Whether the session belongs to Incident Commander."""
     is_superuser: bool = False

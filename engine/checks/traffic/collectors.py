@@ -25,6 +25,7 @@ from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
 from engine.checks.traffic.read.files import AccessLogFiles
 from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.recent import recent_requests
+from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
@@ -171,6 +172,31 @@ class TrafficCollector(Collector):
                     if summary.requests or summary.rejected:
                         found[log.command, subject] = summary
         return found
+
+    def requests(
+        self, service: str, from_ms: int, to_ms: int
+    ) -> tuple[list[LoggedRequest], dict[str, int]]:
+        """Return the kept requests that ``service`` logged or received from a proxy, or all for "".
+
+        The second value has each service whose log concerns ``service``, with the time from which
+        none of the log's requests is missing. Any thread may call this method.
+        """
+        found, complete_since_ms = list[LoggedRequest](), dict[str, int]()
+        with self._lock:
+            for log in self._logs.values():
+                samples, names = log.monitor.samples, ("", *log.monitor.upstreams)
+                behind = {it: self._resolve(log.service, it).service for it in names}
+                if not log.has_requests or service not in ("", log.service, *behind.values()):
+                    continue
+                complete_since_ms[log.service] = max(
+                    samples.complete_since_ms, log.skipped_ms, complete_since_ms.get(log.service, 0)
+                )
+                found += [
+                    LoggedRequest(log.service, behind.get(it.upstream, ""), it)
+                    for it in samples.between(from_ms, to_ms)
+                    if service in ("", log.service, behind.get(it.upstream))
+                ]
+        return found, complete_since_ms
 
     def close(self) -> None:
         """Close all log files."""

@@ -10,6 +10,7 @@ import msgspec
 from engine.checks.traffic.clients import MAX_CLIENTS, ClientResolver, is_health_path, is_robot
 from engine.checks.traffic.cusum import CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request, stamp_seconds
+from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import OTHER_ROUTES, UNSERVED_ROUTES, RouteTable, path_of
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.silence import SilenceDetector
@@ -118,6 +119,7 @@ class LogMonitor:
         self.routes: dict[str, Series] = {}
         self.upstreams: dict[str, Series] = {}
         self.silence = SilenceDetector()
+        self.samples = RequestSamples()
         self._table = RouteTable()
         self._clients = ClientResolver(settings.trusted_proxies)
         self._ignored = settings.ignore_paths
@@ -194,23 +196,24 @@ class LogMonitor:
         rejected = Counter[Series]()
         for request in requests:
             if 400 <= request.status < ABANDONED:
-                rejected.update(self._rejected_in(request))
+                rejected.update(self._rejected_in(now_ms, request))
             else:
                 self._count(now_ms, request, cells)
         for series, count in rejected.items():
             series.history.add(now_ms, (0, 0, 0), [], weight, rejected=count)
         return cells
 
-    def _rejected_in(self, request: Request) -> list[Series]:
+    def _rejected_in(self, now_ms: int, request: Request) -> list[Series]:
         """Return the series in which a 4xx response counts: none unless its route has served users.
 
         Such responses raise no finding, because any client can cause them. Verdicts on changes use them.
         """
         path = path_of(request.target)
-        route = self.routes.get(self._table.name_of(request.method, path))
+        route = self.routes.get(name := self._table.name_of(request.method, path))
         if route is None or not route.is_served or is_robot(request.agent):
             return []
         upstream = self.upstreams.get(request.upstream)
+        self.samples.add(now_ms, request, name, request.upstream if upstream else "")
         return [route, self.site, *([upstream] if upstream else [])]
 
     def _count(
@@ -233,6 +236,8 @@ class LogMonitor:
         cell, client = cells[route, upstream], self._clients.client_of(request)
         cell.requests += 1
         is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS
+        is_long = is_timed and duration_ms > series.slow_limit_ms
+        self.samples.add(now_ms, request, route, upstream, is_slow=is_long)
         if is_timed:
             cell.durations_ms.append(duration_ms)
         if is_served:

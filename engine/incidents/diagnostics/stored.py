@@ -29,6 +29,8 @@ from engine.stream.queries import (
     PeriodQuery,
     PromqlQuery,
     QueryFailed,
+    RequestsQuery,
+    SessionsQuery,
     SnapshotQuery,
     StatusQuery,
     TracesQuery,
@@ -71,6 +73,14 @@ def recorded_diagnostics(ledger: Path, query: DiagnosticQuery, shown: ScreenStat
             raise QueryFailed(
                 "Kubernetes objects can be read only while the engine runs. The recorded status "
                 "of each service has the problems that Kubernetes reported"
+            )
+        case RequestsQuery():
+            raise QueryFailed(
+                "single requests are kept only while the engine runs. Use the stored traffic"
+            )
+        case SessionsQuery():
+            raise QueryFailed(
+                "sessions can be read only while the engine runs. Use the stored findings of checks"
             )
         case PromqlQuery():
             raise QueryFailed(

@@ -89,6 +89,19 @@ class MetricsArguments(PeriodArguments, frozen=True):
     metric: Annotated[str, _text("Part of a metric's name, such as memory; empty for all.")] = ""
 
 
+class RequestsArguments(PeriodArguments, frozen=True):
+    """Arguments of the ``requests`` tool."""
+
+    status: Annotated[
+        str, _text("any, failed, slow, a class such as 5xx, or a status such as 502.", 8)
+    ] = "any"
+    around: Annotated[
+        str,
+        _text("A time such as 14:03:27, or now; empty for the first failed or slow request.", 8),
+    ] = ""
+    limit: Annotated[int, Meta(ge=1, le=100, description="Maximum number of requests.")] = 40
+
+
 class LogsArguments(Arguments, frozen=True):
     """Arguments of the ``logs`` tool."""
 

@@ -28,6 +28,9 @@ MAX_LOG_CHARACTERS = 10_000
 LOG_PAGE = 300
 MAX_REPEATS = 3
 _NUMBER = re.compile(r"\d+")
+_STATUS = re.compile(r"any|failed|slow|[1-5](?:xx|[0-9]{2})")
+_TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
+DAY_MS = 86_400_000
 MAX_SIMILAR = 8
 _LEVELS = {"any": None, "warning": ("warning", "error", "critical"), "error": ("error", "critical")}
 
@@ -209,6 +212,33 @@ async def _traces(context: ToolContext, given: takes.PeriodArguments) -> Diagnos
     return await context.moment.queries.diagnose(query)
 
 
+async def _requests(context: ToolContext, given: takes.RequestsArguments) -> Diagnostics:
+    if not _STATUS.fullmatch(status := given.status.lower() or "any"):
+        raise QueryFailed(f"{status!r}: status must be any, failed, slow, or such as 5xx or 502")
+    period, now_ms = await _period(context, given), context.moment.state.at_ms
+    around_ms = _last_time(given.around, now_ms) if given.around else 0
+    if around_ms and not period["from_ms"] <= around_ms <= period["to_ms"]:
+        period["from_ms"] = around_ms - DEFAULT_PERIOD_MS
+        period["to_ms"] = min(now_ms, around_ms + DEFAULT_PERIOD_MS)
+    query = queries.RequestsQuery(**period, status=status, around_ms=around_ms, limit=given.limit)
+    return await context.moment.queries.diagnose(query)
+
+
+def _last_time(time_of_day: str, now_ms: int) -> int:
+    """Return the last moment up to ``now_ms`` that had a time of day in UTC, such as ``14:03:27``."""
+    if time_of_day == "now":
+        return now_ms
+    if (found := _TIME_OF_DAY.fullmatch(time_of_day)) is None:
+        raise QueryFailed(f"{time_of_day!r}: around must be a time such as 14:03:27, or now")
+    hours, minutes, seconds = map(int, found.groups("0"))
+    return now_ms - (now_ms - 1_000 * (3_600 * hours + 60 * minutes + seconds)) % DAY_MS
+
+
+async def _sessions(context: ToolContext, given: takes.AnyService) -> Diagnostics:
+    query = queries.SessionsQuery(context.moment.service_or_all(given.service))
+    return await context.moment.queries.diagnose(query)
+
+
 async def _promql(context: ToolContext, given: takes.PromqlArguments) -> Diagnostics:
     query = queries.PromqlQuery(given.query, given.minutes, given.server)
     return await context.moment.queries.diagnose(query)
@@ -322,6 +352,20 @@ TOOLS: Sequence[InvestigationTool[Any]] = (
         "the last minute. Shows when a problem began, whether load rose, and whether one route "
         "or all are affected.",
         *(takes.AnyService, _traffic),
+    ),
+    InvestigationTool(
+        "requests",
+        "List single requests from the access logs: time, method, masked route, status, duration "
+        "and upstream. By default, shows the first failed or slow requests of the incident's "
+        "period and those just before them. Use it to find which request came first.",
+        *(takes.RequestsArguments, _requests),
+    ),
+    InvestigationTool(
+        "sessions",
+        "List the current sessions of a PostgreSQL, MySQL or MariaDB service, grouped by client: "
+        "state, age, what each waits for or blocks, and its statement without values. Use it for "
+        "used-up connection pools, leaked transactions, locks and slow queries.",
+        *(takes.AnyService, _sessions),
     ),
     InvestigationTool(
         "metrics",

@@ -22,8 +22,10 @@ from engine.stream.queries import (
     LogQuery,
     PromqlQuery,
     QueryFailed,
+    RequestsQuery,
     ServiceDetails,
     ServiceQuery,
+    SessionsQuery,
     SnapshotQuery,
 )
 from engine.stream.state import NO_DATA, GapRow, Health, HostRow, ScreenState, TrendRow
@@ -194,6 +196,7 @@ class DiagnosticAnswers(Answers):
 async def test_a_viewer_gets_stored_data_but_cannot_read_the_monitored_system(scope):
     stored = [ChecksQuery(), SnapshotQuery(incident="shop/api#1")]
     live = [PromqlQuery("up"), KubernetesQuery("pods"), SnapshotQuery(), ChecksQuery(run_now=True)]
+    live += [SessionsQuery(), RequestsQuery(from_ms=1, to_ms=2)]
     answered = []
     async with _linked(DiagnosticAnswers(), token=sign(TOKEN, Grant(scope))) as (_, client):
         for query in (*stored, *live):

@@ -331,6 +331,7 @@ def _session(
         waits_for=waits_for,
         waiting_ms=waiting_ms if waits_for else 0,
         waits_for_replica="semi-sync ack" in state,
+        activity=state,
         is_monitor=row["USER"] == ACCOUNT_NAME,
         is_superuser=row["USER"] == "root",
         is_read_only=not (transaction and transaction["modified"])

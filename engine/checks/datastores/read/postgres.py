@@ -359,6 +359,7 @@ def _session(row: Sequence[Any]) -> Session:
         statement=_masked(statement or ""),
         waits_for=_LOCK_KINDS.get(wait, LockKind.ROW) if wait_type == "Lock" else None,
         waits_for_replica=wait == "SyncRep",
+        activity=f"{wait_type} {wait}" if wait else "",
         is_monitor=application == CLIENT_NAME,
         is_superuser=bool(is_superuser),
     )

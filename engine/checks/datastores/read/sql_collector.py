@@ -13,6 +13,7 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Collect
 from engine.checks.datastores.database import DatabaseHistory
 from engine.checks.datastores.read.access import StoreAccess
 from engine.checks.datastores.read.base import ConnectionT, StoreCollector
+from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckFinding
@@ -29,6 +30,7 @@ class SqlCollector(StoreCollector[ConnectionT]):
         self.history = DatabaseHistory()
         self._lock = threading.RLock()
         self._context: CheckContext | None = None
+        self._last: tuple[CheckContext, StoreAccess, tuple[Session, ...]] | None = None
 
     @abstractmethod
     def stop_session(self, session: Session, *, end: bool, may_have_writes: bool) -> bool:
@@ -51,7 +53,25 @@ class SqlCollector(StoreCollector[ConnectionT]):
     def collect(self, context: CheckContext) -> CollectorResult:
         with self._lock:
             self._context = context
-            return super().collect(context)
+            result = super().collect(context)
+            if self._open is not None:
+                self._last = (context, self._open[0], self.history.sessions)
+            return result
+
+    def last_sessions(self) -> tuple[int, list[Session]] | None:
+        """Return the time and the sessions of the last successful reading, or None without one.
+
+        This sends nothing to the server and does not wait for a reading, but it reads ``/proc``.
+        """
+        if self._last is None:
+            return None
+        context, access, sessions = self._last
+        named = ClientDirectory(context.services, access.server, access.port).name_sessions(
+            sessions
+        )
+        return context.now_ms, [
+            old if old.service else new for old, new in zip(sessions, named, strict=True)
+        ]
 
     @contextmanager
     def fresh_reading(self, now_ms: int) -> Generator[tuple[CheckFinding, ...]]:

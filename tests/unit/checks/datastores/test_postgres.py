@@ -11,6 +11,8 @@ from engine.checks.collector import CheckUnavailableError
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckedObject, FindingSeverity
 from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, until
+from tests.unit.incidents.mcp_tools.live_shop import live_tools
+from tests.unit.incidents.mcp_tools.recorded_shop import write_recording
 
 pytestmark = pytest.mark.fleet
 
@@ -190,3 +192,27 @@ def test_the_monitor_does_not_hold_up_a_smart_shutdown():
             return process.poll() is not None
 
         until(has_stopped)
+
+
+async def test_the_sessions_tool_shows_new_leaked_transactions_by_client(
+    server, monitor, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    paths = write_recording(tmp_path / "data")
+    async with live_tools(paths, collectors=monitor.collectors) as tools:
+        unread = (await tools.call("sessions", {})).text
+        for _ in range(5):
+            server.client().run("BEGIN; SELECT * FROM issues WHERE title = 'private'")
+        assert monitor.find("database.long_transaction") is None
+        leaked = (await tools.call("sessions", {})).text
+        server.start_waiting("TRUNCATE issues", "migrate")
+        monitor.run()
+        blocked = (await tools.call("sessions", {})).text
+
+    assert "Missing data: db has not been read." in unread
+    assert "Client web: 5 idle in transaction" in leaked
+    assert leaked.count("last statement: BEGIN; SELECT * FROM issues WHERE title = ?") == 3
+    assert "private" not in leaked
+    assert "Missing data: db has not been read since then" in leaked
+    assert "table lock, behind session " in blocked
+    assert "blocks 1 session" in blocked

@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 
-from engine.checks.collector import ServiceTarget
+from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.model import CheckReport
 from engine.config.loader import settings_of
 from engine.core.clock import SystemClock
@@ -38,11 +38,14 @@ async def live_tools(
     paths: DataPaths,
     services: Sequence[ServiceTarget] = (),
     examples: RecentExamples | None = None,
+    collectors: Sequence[Collector] = (),
 ) -> AsyncGenerator[Toolbox]:
     """Serve the instance at ``paths``, whose machine runs ``services``, and yield its tools."""
     clock = SystemClock()
     evidence = EvidenceRecorder(paths.actuator, clock, timeout_s=6)
-    evidence.machine = MachineView(lambda: CheckReport(at_ms=1), lambda: services)
+    evidence.machine = MachineView(
+        lambda: CheckReport(at_ms=1), lambda: services, lambda: collectors
+    )
     diagnostics = LiveDiagnostics(
         paths, lambda: settings_of(paths), {}, examples or RecentExamples(), clock
     )

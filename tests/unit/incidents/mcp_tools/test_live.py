@@ -8,8 +8,16 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engine.checks.collector import CheckUnavailableError, CollectorResult, ServiceTarget
+from engine.checks.collector import (
+    CheckContext,
+    CheckUnavailableError,
+    CollectorResult,
+    ServiceTarget,
+)
+from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.core.paths import DataPaths
+from engine.incidents.diagnostics.wording import clock_time
 from engine.server.check_socket import serve_check_socket
 from engine.telemetry.log_examples import RecentExamples
 from tests.unit.checks.test_runner import Scripted, finding, scheduler_of, until
@@ -103,3 +111,52 @@ async def test_promql_goes_only_to_the_configured_server_and_is_bounded(paths):
     assert "the response exceeds" in large.text
     assert "server must be from 1 to 1" in other.text
     assert requested == ["/api/v1/query_range"] * 2
+
+
+def access_line(target: str, status: int = 200, seconds: float = 0.02) -> str:
+    request = f'"GET {target} HTTP/1.1" {status} 2 "-" "Firefox/99"'
+    return f"203.0.113.7 - alice [01/Mar/2026:14:00:00 +0000] {request} rt={seconds:.3f}\n"
+
+
+async def test_the_first_failing_requests_outlast_a_flood_and_have_no_personal_data(
+    paths, tmp_path
+):
+    log = tmp_path / "access.log"
+    log.touch()
+    collector = TrafficCollector(TrafficConfig(access_log=(AccessLogConfig("orders", str(log)),)))
+    services = (ServiceTarget(name="orders"),)
+    seconds = {
+        -30: "",
+        -20: access_line("/products/4711") * 200 + access_line("/cart"),
+        -19: access_line("/search?q=private", seconds=9) + access_line("/products/4711", 404),
+        -10: access_line("/products/4711", 502) * 1_500,
+    }
+    for second, lines in seconds.items():
+        with log.open("a") as file:
+            file.write(lines)
+        collector.collect(CheckContext(now_ms=OPEN_MS + 1_000 * second, services=services))
+    async with live_tools(paths, collectors=[collector]) as tools:
+        onset = await text(tools, "requests", minutes=1, limit=6)
+        newest = await text(tools, "requests", service="orders", around="now", limit=2)
+        earlier = await text(tools, "requests", around=clock_time(OPEN_MS - 20_000), limit=2)
+        rejected = await text(tools, "requests", minutes=1, status="4xx")
+        other = await text(tools, "requests", service="payments")
+        invalid = [await tools.call("requests", {it: "25:00"}) for it in ("status", "around")]
+        no_database = await tools.call("sessions", {})
+    collector.close()
+
+    assert [it.partition("orders: ")[2] for it in onset.splitlines()[3:8]] == [
+        "GET /products/:id, HTTP 200, 20 ms",
+        "GET /cart, HTTP 200, 20 ms",
+        "GET /search, HTTP 200, 9000 ms (SLOW)",
+        "GET /products/:id, HTTP 404, 20 ms",
+        "GET /products/:id, HTTP 502, 20 ms",
+    ]
+    assert "only some requests in the log of orders are kept" in onset
+    assert not any(it in onset for it in ("203.0.113", "alice", "private", "4711", "Firefox"))
+    assert newest.count("HTTP 502, ") == earlier.count("HTTP 200, ") == 2
+    assert rejected.count("orders: GET") == 1
+    assert "Missing data: No access log with requests to payments" in other
+    assert all(it.is_error and "must be" in it.text for it in invalid)
+    assert no_database.is_error
+    assert "checks: none" in no_database.text

@@ -25,6 +25,7 @@ from tests.unit.incidents.mcp_tools.recorded_shop import (
 )
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
+LIVE_ONLY = {"promql", "kubernetes", "requests", "sessions"}
 REQUIRED = {
     "service": {"service": "payments"},
     "change": {"id": ENVIRONMENT.change.id.hex()[:8]},
@@ -61,7 +62,7 @@ async def everything(tools: Toolbox) -> dict[str, str]:
     for spec in tools.specs():
         result = await tools.call(spec.name, REQUIRED.get(spec.name, {}))
         assert result.text.startswith(f"[{result.id}] ")
-        assert result.is_error == (spec.name in ("promql", "kubernetes", "fleet")), result.text
+        assert result.is_error == (spec.name in (*LIVE_ONLY, "fleet")), result.text
         found[spec.name] = result.text + json.dumps(result.data)
     return found
 
