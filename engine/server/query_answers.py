@@ -130,7 +130,7 @@ class EngineQueries:
         if not self._screen.is_log_configured(spec.name):
             reason = f"no log is read for {spec.name}; add a [[log]] section for it to the settings"
             return LogPage(empty_reason=reason)
-        reason = f"no log line of {spec.name} has been read since the engine started"
+        reason = f"the log of {spec.name} is followed, but has had no line since the engine started"
         return LogPage(empty_reason=reason)
 
     async def changes(self, query: ChangesQuery) -> ChangeList:

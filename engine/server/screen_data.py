@@ -29,6 +29,7 @@ from engine.incidents.views.trends import SPAN_MS, TrendRecorder
 from engine.notify.summary.builder import SummaryContext, build_summary, suspects_of
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.stream.changes import ShownChange
 from engine.stream.queries import ServiceDetails
 from engine.stream.state import GapRow, HostRow, IncidentRow, ScreenState
@@ -127,7 +128,7 @@ class ScreenData:
         return service_details(row, status, self._reports.values(), now_ms)
 
     def is_log_configured(self, service: str) -> bool:
-        """Check whether the settings name a log of ``service``. The demo reads all logs."""
+        """Check whether a log of ``service`` is followed. The demo reads all logs."""
         configured = _configured(self._settings())
         return configured is None or service in configured.logs
 
@@ -156,6 +157,12 @@ def _configured(settings: EngineSettings | None) -> ConfiguredMonitoring | None:
     if settings is None:
         return None
     logs = {it.service for it in settings.log}
+    # The journal of a unit and the output of a container are followed without a [[log]] section.
+    logs.update(
+        name
+        for name, it in settings.resources.items()
+        if isinstance(it, OrchestratorBinding) and it.keeps_log
+    )
     return ConfiguredMonitoring(
         settings.promise is not None, settings.resources, settings.health, logs
     )

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from engine.changes.model import Change, ChangeReadings, MemoryTrend
+from engine.changes.verdicts.ids import RESTARTS_BEFORE_MS
 from engine.changes.verdicts.memory import MemorySeries
 from engine.changes.verdicts.traffic import (
     WHOLE,
@@ -31,7 +32,6 @@ SLOW_INTERVAL_MS = 20_000
 TRAFFIC_WATCH_MS, QUIET_TRAFFIC_WATCH_MS = 3_600_000, 86_400_000
 ENOUGH_REQUESTS = 500
 """With fewer requests than this, a deployment's traffic is followed for a day instead of an hour."""
-RESTARTS_BEFORE_MS = 600_000
 BASELINE_RETRY_MS = 30_000
 """How long the baseline is read again, since a new process's address is not attributed at once."""
 LEFTOVER_MS = 60_000

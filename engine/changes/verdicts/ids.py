@@ -2,6 +2,9 @@
 
 from enum import StrEnum
 
+RESTARTS_BEFORE_MS = 600_000
+"""The time before a change that the first value of ``Metric.RESTARTS`` covers."""
+
 
 class Metric(StrEnum):
     """What a ``Figure`` compares."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from engine.changes.verdicts.ids import Metric, Reason
+from engine.changes.verdicts.ids import RESTARTS_BEFORE_MS, Metric, Reason
 from engine.checks.wording import counted, duration, size
 from engine.core.types import ChangeVerdict, Figure
 
@@ -54,8 +54,10 @@ def describe_verdict(
 
 
 def describe_figure(figure: Figure, routes: Mapping[str, str]) -> str:
-    """Return one comparison as a sentence, such as "Restarts: 0 before, 3 after."."""
+    """Return one comparison as a sentence, such as "Requests: 400 before, 213 after."."""
     label, before, after = _columns(figure)
+    if figure.metric == Metric.RESTARTS:
+        return f"{label}: {before} in the {duration(RESTARTS_BEFORE_MS)} before the change, {after} since."
     if figure.about:
         label += f" of {routes.get(figure.about, 'one route')}"
     noun = {

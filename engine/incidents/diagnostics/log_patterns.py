@@ -79,7 +79,7 @@ class LogPatterns:
         traces: set[tuple[str, ...]] = {()}
         for key in shown:
             lines.append(self._line(key, period))
-            example = example_of(key[0], key[2])
+            example = example_of(key[0], key[2]) if self._has_example(key) else None
             if example is not None and example.at_ms <= self._query.to_ms:
                 lines.append(f"    example at {clock_time(example.at_ms)}: {example.line}")
                 trace = shortened_trace(example.trace, TRACE_LINES)
@@ -91,6 +91,12 @@ class LogPatterns:
         if more := len(found) - len(shown):
             missing.append(f"{more} further patterns are not shown. Set service or contains.")
         return Diagnostics((*lines, *(() if text else self._stopped(period))), tuple(missing))
+
+    def _has_example(self, key: _Key) -> bool:
+        """Check whether a template's example, its newest warning or error line, has this level."""
+        rivals = ((key[0], level, key[2]) for level in _WEIGHTS if level != key[1])
+        lasts_s = [self._counts[it].last_s for it in rivals if it in self._counts]
+        return not lasts_s or (key[1] in _WEIGHTS and self._counts[key].last_s > max(lasts_s))
 
     def _totals(self, period: Period) -> Iterator[str]:
         before, during = Counter[tuple[str, str]](), Counter[tuple[str, str]]()

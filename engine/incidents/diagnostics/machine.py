@@ -9,6 +9,7 @@ from engine.checks.evidence.model import EvidenceSnapshot, ProcessState, StackFr
 from engine.checks.evidence.stacks import SLOW_LOG
 from engine.checks.model import CheckFinding, CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.lifecycle import STARTING_STATES
 from engine.incidents.diagnostics.wording import duration, joined, number, when
 from engine.stream.queries import Diagnostics, SnapshotQuery
 from engine.telemetry.check_results import REPORT_STALE_MS
@@ -135,7 +136,10 @@ def describe_status(status: ServiceStatus, now_ms: int) -> Iterator[str]:
     )
     if (life := status.life) is not None:
         since = life.since_ms and f"since {when(life.since_ms, now_ms)}"
-        yield f"Lifecycle: {joined(life.state, since, life.by and f'initiator: {life.by}')}"
+        # An orchestrator's state stays a starting one for as long as the process runs.
+        is_up = life.state in STARTING_STATES and life.up_ms
+        state = "up according to its orchestrator" if is_up else life.state
+        yield f"Lifecycle: {joined(state, since, life.by and f'initiator: {life.by}')}"
     for change in reversed(status.changes[-MAX_RELEASES:]):
         if change.release:
             yield f"Release {change.release} went live {when(change.live_since_ms, now_ms)}"

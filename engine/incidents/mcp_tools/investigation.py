@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -14,8 +14,8 @@ from engine.incidents.mcp_tools import state_text
 from engine.incidents.mcp_tools.moment import Moment
 from engine.stream import queries
 from engine.stream.past_incidents import PastIncident
-from engine.stream.queries import Diagnostics, LogEntry, QueryFailed
-from engine.stream.state import Health
+from engine.stream.queries import Diagnostics, LogEntry, QueryFailed, ServiceDetails
+from engine.stream.state import Health, ServiceRow
 from engine.telemetry.log_redaction import redact_example
 
 LEAD_MS = 45_000
@@ -23,6 +23,7 @@ LEAD_MS = 45_000
 DEFAULT_PERIOD_MS = 300_000
 MAX_SEARCHED_SERVICES = 20
 MAX_TRAFFIC_SERVICES = 8
+MAX_PROXIES = 3
 MAX_LOG_LINE_CHARS = 400
 MAX_LOG_CHARACTERS = 10_000
 LOG_PAGE = 300
@@ -57,7 +58,30 @@ class InvestigationTool(msgspec.Struct, Generic[_A], frozen=True):
 
 
 async def _overview(context: ToolContext, _: takes.Arguments) -> Diagnostics:
-    return state_text.overview(context.moment)
+    found, rows = state_text.overview(context.moment), context.moment.state.services.values()
+    notes = await _proxy_notes(context.moment, rows)
+    return Diagnostics((*found.lines, *notes), found.missing)
+
+
+async def _proxies(moment: Moment, service: str) -> list[ServiceDetails]:
+    """Return the details of the callers of ``service`` whose access logs have routes."""
+    callers = [it.caller for it in moment.state.links.values() if it.callee == service]
+    known = [it for it in callers if it in moment.state.services][:MAX_PROXIES]
+    found = [await moment.queries.service(queries.ServiceQuery(it)) for it in known]
+    return [it for it in found if it.routes]
+
+
+async def _proxy_notes(moment: Moment, rows: Iterable[ServiceRow]) -> list[str]:
+    """Explain for services that look healthy how a proxy's own errors count as their failures."""
+    notes: list[str] = []
+    for row in [*filter(state_text.is_ok_but_failing, rows)][:MAX_PROXIES]:
+        notes += [
+            f"If {it.service} is a proxy, the failures of {row.name} include the errors that "
+            f"{it.service} itself returns, such as HTTP 502 when it cannot reach {row.name}. The "
+            "tool requests has the statuses."
+            for it in await _proxies(moment, row.name)
+        ]
+    return notes
 
 
 async def _topology(context: ToolContext, given: takes.AnyService) -> Diagnostics:
@@ -102,6 +126,7 @@ async def _service(context: ToolContext, given: takes.OneService) -> Diagnostics
     links = [it for it in moment.state.links.values() if row.name in (it.caller, it.callee)]
     lines = (
         state_text.service_line(row),
+        *await _proxy_notes(moment, [row]),
         *status.lines,
         *(f"Replica {it.name}: {joined(it.health, it.note)}" for it in details.replicas),
         *(f"Finding {it.check}: {it.statement}" for it in details.findings),
@@ -137,8 +162,18 @@ async def _traffic(context: ToolContext, given: takes.AnyService) -> Diagnostics
         details = await moment.queries.service(queries.ServiceQuery(name))
         lines += state_text.trend_lines(trends[name]) if name in trends else ()
         lines += state_text.route_lines(name, details.routes)
-        if not details.routes:
-            missing.append(f"No routes of {name} are known: {details.note or 'no access log'}.")
+        if details.routes:
+            continue
+        proxies = await _proxies(moment, name) if name in trends else []
+        for it in proxies:
+            lines.append(
+                f"{name} has no routes of its own. If its caller {it.service} is a proxy, the "
+                f"routes of {it.service} include those of {name}."
+            )
+            lines += () if it.service in names else state_text.route_lines(it.service, it.routes)
+        if not proxies:
+            reason = details.note or "no access log of its own has had a request in the last minute"
+            missing.append(f"No routes of {name} are known: {reason}.")
     if not any(it in trends for it in names):
         others = f" Traffic is measured for: {', '.join(measured)}." if measured else ""
         missing.append(f"No requests are measured here.{others}")

@@ -36,6 +36,7 @@ MAX_WARNINGS = 12
 MAX_GAPS = 10
 MAX_TIMELINE = 50
 POINTS_PER_VALUE = 3
+MIN_FAILING_SHARE = 0.05
 _URGENCY = (Health.BROKEN, Health.WARN, Health.UNKNOWN, Health.OK)
 _ANY_VALUE = re.compile(r"(?P<name>[-+ ]\s*(?:export )?[\w./ -]{1,200}?(?:=|: )).+")
 _VARIABLE = re.compile(
@@ -117,11 +118,16 @@ def timeline_lines(entries: Sequence[TimelineEntry]) -> Iterator[str]:
     yield from lines
 
 
+def is_ok_but_failing(row: ServiceRow) -> bool:
+    """Check whether a service's health, which does not depend on requests, hides failing requests."""
+    return row.health is Health.OK and row.errors >= MIN_FAILING_SHARE
+
+
 def service_line(row: ServiceRow) -> str:
     """Describe a service's health and traffic in one line."""
     is_counted = row.rate or row.counts_requests
     return f"{row.name}: " + joined(
-        row.health,
+        "ok only by its process and health check" if is_ok_but_failing(row) else row.health,
         row.note,
         row.worked_on,
         row.release and f"release {row.release}",
