@@ -136,7 +136,7 @@ class Drills:
     def __init__(self, folder: Path) -> None:
         self.state = folder / "state"
         report = folder / "figures.json"
-        words = ("drill", *EXPERIMENTS, "--seed", "2", "--json", str(report))
+        words = ("drill", *EXPERIMENTS, "--seed", "2", "--cap", "120", "--json", str(report))
         began_s = time.monotonic()
         process = subprocess.Popen(
             command(*words), cwd=ROOT, env=environment(self.state), stdout=subprocess.PIPE
