@@ -182,12 +182,8 @@ def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> s
     status = window.status(action.service)
     if status is not None and status.exit == ON_DEMAND:
         return f"it is {ON_DEMAND}"
-    if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
-        return ""  # It has finished starting and is failing.
-    if isinstance(action, RollBack) and view.is_in_grace(now_ms):
-        release = judged_release(window, action.service)
-        if release is not None and release.standing is Standing.BLAMED:
-            return ""  # Its verdict already shows that the release will not start.
+    if isinstance(action, RollBack) and _has_failed_start(window, action.service, view, now_ms):
+        return ""
     was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
     if (
         was_slow
@@ -200,6 +196,16 @@ def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> s
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
     is_nobodys = state is ProcessLifecycleState.RESTARTED and view.life.by is Who.UNKNOWN
     return _BLOCK_REASONS.get(ProcessLifecycleState.STARTING if is_nobodys else state, "")
+
+
+def _has_failed_start(
+    window: SlidingWindow, service: ServiceName, view: ObservedLifecycle, now_ms: int
+) -> bool:
+    """Check whether ``service`` fails after its start, or its starting release is already blamed."""
+    if view.erring_ms and view.is_overdue(now_ms):
+        return True
+    release = judged_release(window, service) if view.is_in_grace(now_ms) else None
+    return release is not None and release.standing is Standing.BLAMED
 
 
 def restart_block_reason(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
