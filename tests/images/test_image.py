@@ -69,10 +69,9 @@ def test_the_demo_runs_without_a_network_on_a_read_only_root(
 ) -> None:
     name = machine.run("docker", "run", "--detach", "--network=none", "--read-only", IMAGE, "up")
     try:
-        wait_until(lambda: "drill finished:" in machine.run("docker", "logs", name), STORY_S)
-        told = machine.run("docker", "logs", name)
-        assert "drill finished: ✓ passed" in told
-        assert "incident-commander admin verify" in told
+        last_line = "incident-commander admin verify"
+        wait_until(lambda: last_line in machine.run("docker", "logs", name), 3 * STORY_S)
+        assert machine.run("docker", "logs", name).count("drill finished: ✓ passed") == 3
         machine.run("docker", "stop", "--time=30", name)
         assert machine.run("docker", "inspect", "--format={{.State.ExitCode}}", name) != "137"
     finally:
