@@ -215,12 +215,12 @@ def _explain_line(args: argparse.Namespace) -> None:
 
 
 def _reworded(
-    ours: "CitedAnswer", order: "LlmRequest", scribe: Path | None, more: "More"
+    ours: "CitedAnswer", order: "LlmRequest", worker_socket: Path | None, more: "More"
 ) -> "CitedAnswer | None":
     """Return the rule-based answer with the LLM's description of the evidence, or None on failure."""
     from engine.incidents.ask.rewriting import merge_llm_text
 
-    written = _ask_llm(order, scribe, more)
+    written = _ask_llm(order, worker_socket, more)
     return None if written is None else merge_llm_text(ours, written)
 
 
