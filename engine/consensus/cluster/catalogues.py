@@ -31,7 +31,8 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     1: the rules of the first release. 2: fleet, catalogue and operators can change at run time. 3:
     an incident ends when the evidence that opened it clears; adds nodes and service lifecycle
-    events. 4: the ledger records when agents observed an incident (``docs/adr/0007``).
+    events. 4: the ledger records when agents observed an incident (``docs/adr/0007``). 5: generic
+    actions and agreed attributes (``docs/adr/0008``).
     """
     rules: tuple[ActionRule, ...]
     most_actions: int = 4
@@ -123,6 +124,7 @@ RELEASED = (
     Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=2),
     Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=3),
     Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=4),
+    Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES)),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

@@ -6,7 +6,9 @@ from engine.core.types import (
     MAX_ITEMS,
     MAX_TEXT,
     CatalogueUpgraded,
+    ChangeObserved,
     FaultKind,
+    RevertChange,
     RunCommand,
     SignalKind,
     SourceKind,
@@ -64,6 +66,8 @@ def version_of(value: object) -> tuple[int, int]:
             return (4, 1)
         case RunCommand(is_manual=True):
             return (4, 4)
+        case ChangeObserved(undo_risks=[_, *_]) | RevertChange(risks=[_, *_]):
+            return (5, 0)
         case tuple():
             return max(map(version_of, value), default=(1, 0))
         case Value():

@@ -74,6 +74,8 @@ class ChangeObserved(Grown, frozen=True, tag="change-observed"):
     """Whether the change alters a database schema."""
     replaces_secret: bool = False
     """Whether the change replaced or removed a secret, so that its undo needs approval."""
+    undo_risks: tuple[str, ...] = ()
+    """The sorted ids of other reasons for which its undo needs approval. From format 5 on."""
 
 
 class ChangeDeclared(Grown, frozen=True, tag="change-declared"):

@@ -25,6 +25,8 @@ class RevertChange(Grown, frozen=True, tag="revert-change"):
     """Whether a database schema changed between the two states. The action then needs approval."""
     restores_secret: bool = False
     """Whether a secret gets an earlier value, which may have leaked. The action then needs approval."""
+    risks: tuple[str, ...] = ()
+    """The sorted ids of other reasons for which the action needs approval. From format 5 on."""
 
 
 class StopQuery(Grown, frozen=True, tag="stop-query"):
