@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
+import msgspec
 import structlog
 
 from engine.agents.accusations import Accusations
@@ -404,9 +405,9 @@ class Agent:
                     orders = tuple(attempt.undo_orders.values())
                 elif incident.status is not IncidentStatus.CERTIFIED:
                     continue
-                await self._bus.publish(
-                    f"certificate.{self._id}", encode(ActionRequest(certificate, orders))
-                )
+                proof = self._council.signed_approvals.get(certificate.body.approval, msgspec.UNSET)
+                request = ActionRequest(certificate, orders, proof)
+                await self._bus.publish(f"certificate.{self._id}", encode(request))
             try:
                 async with asyncio.timeout(until_next_tick_s(REMIND_EVERY_S)):
                     await self._runtime.executed_more()

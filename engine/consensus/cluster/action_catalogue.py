@@ -8,12 +8,16 @@ states other values.
 from msgspec.structs import replace
 
 from engine.consensus.cluster.action_guards import guarded_rejection_reason
+from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
 from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catalogue
+from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.generic_actions import generic_rejection_reason
 from engine.core.types import (
     MAX_ITEMS,
     Digest,
     DrainReplica,
+    GenericAction,
     GuardedAction,
     Hypothesis,
     RedeployRelease,
@@ -54,7 +58,9 @@ def catalogue_digest() -> Digest:
 
 
 def tag_of(action: Repair) -> str:
-    """Return the action's name in the catalogue: its wire tag, or the parameter that it adjusts."""
+    """Return the action's name in the catalogue: its wire tag, its kind or the parameter that it sets."""
+    if isinstance(action, GenericAction):
+        return action.kind
     return str(action.knob if isinstance(action, SetParameter) else action.__struct_config__.tag)
 
 
@@ -102,7 +108,7 @@ def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
                 undo.append(replace(action, expected=action.restored, restored=action.expected))
             case DrainReplica():
                 undo.append(replace(action, drained=not action.drained))
-            case RunCommand(has_undo=True):
+            case RunCommand(has_undo=True) | GenericAction(has_undo=True):
                 undo.append(replace(action, is_undo=True))
             case _:
                 pass
@@ -133,8 +139,11 @@ def plan(
     manifest: Manifest,
     not_after_ms: int,
     catalogue: Catalogue = NEWEST,
+    approval_reasons: tuple[str, ...] = (),
 ) -> RemediationPlan:
     """Build a plan, computing its undo, risk and blast radius from the catalogue and the manifest."""
+    rules = filter(None, (rule_of(it, catalogue) for it in actions))
+    reasons = {*approval_reasons, *(ALWAYS_ASKS for it in rules if it.always_asks)}
     return RemediationPlan(
         actions=actions,
         undo=undo_of(actions),
@@ -142,6 +151,7 @@ def plan(
         blast_radius=blast_radius_of(actions, manifest),
         risk=risk_of(actions, manifest, catalogue),
         not_after_ms=not_after_ms,
+        approval_reasons=tuple(sorted(reasons)),
     )
 
 
@@ -168,6 +178,8 @@ def _action_rejection_reason(action: Repair, manifest: Manifest, catalogue: Cata
         return "rolls back to the current release, or rolls back a service that has no releases"
     if isinstance(action, SetParameter) and not _is_valid_adjustment(action):
         return "sets a parameter to its current value, or for an invalid duration"
+    if isinstance(action, GenericAction) and (reason := generic_rejection_reason(action, rule)):
+        return reason
     return guarded_rejection_reason(action) if isinstance(action, GuardedAction) else ""
 
 
@@ -184,8 +196,15 @@ def plan_rejection_reason(
         if reason := _action_rejection_reason(action, manifest, catalogue):
             return reason
     expected = plan(
-        proposed.actions, proposed.hypothesis, manifest, proposed.not_after_ms, catalogue
+        proposed.actions,
+        proposed.hypothesis,
+        manifest,
+        proposed.not_after_ms,
+        catalogue,
+        tuple(it for it in proposed.approval_reasons if it and is_plain_name(it)),
     )
+    if proposed.approval_reasons != expected.approval_reasons:
+        return "has reasons for approval that are invalid or incomplete"
     if proposed.undo != expected.undo:
         return "has an undo that does not match the action catalogue"
     if proposed.risk is not expected.risk:

@@ -2,6 +2,7 @@
 
 from typing import assert_never
 
+from engine.consensus.cluster.approval_reasons import describe_approval_reason
 from engine.consensus.cluster.finding_refs import (
     is_digest,
     is_plain_name,
@@ -13,6 +14,7 @@ from engine.core.types import (
     DrainReplica,
     FaultKind,
     FreeDiskSpace,
+    GenericAction,
     GuardedAction,
     ObjectRef,
     ReloadService,
@@ -52,11 +54,14 @@ def guarded_rejection_reason(action: GuardedAction) -> str:
             needed = "a filesystem, a category, a list of files and a positive size"
         case ReloadService() | RenewCertificate():
             is_valid, needed = _is_name(action.certificate), "a certificate by its fingerprint"
-        case RunCommand(is_undo=True):
+        case RunCommand(is_undo=True) | GenericAction(is_undo=True):
             return "runs an undo command, which is allowed only as an undo"
         case RunCommand():
             is_valid = _is_name(action.name) and is_digest(action.binding)
             needed = "a command and the digest of its settings"
+        case GenericAction():
+            is_valid = _is_target(action.target) and is_digest(action.precondition)
+            needed = "a target and the digest of its state"
         case _:
             assert_never(action)
     tag = action.__struct_config__.tag
@@ -82,7 +87,8 @@ def trust_suffix(action: Repair, plan: RemediationPlan) -> str:
 
 def mandatory_approval_reason(plan: RemediationPlan) -> str:
     """Return why ``plan`` needs an operator's approval whatever the policy, or an empty string."""
-    return next(filter(None, map(_approval_reason, plan.actions)), "")
+    declared = "; ".join(map(describe_approval_reason, plan.approval_reasons))
+    return next(filter(None, map(_approval_reason, plan.actions)), declared)
 
 
 def _approval_reason(action: Repair) -> str:

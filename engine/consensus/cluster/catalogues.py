@@ -8,10 +8,19 @@ therefore always replayed under the rules that were in effect when it was writte
 import msgspec
 
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.types import Digest, RiskLevel, Value
+from engine.core.types import Digest, GenericAction, RiskLevel, Value
 
 
-class ActionRule(msgspec.Struct, frozen=True):
+class ParameterRule(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The allowed values of one parameter of a generic action: a number in a range, or a plain name."""
+
+    name: str
+    minimum: int = 0
+    maximum: int = 0
+    is_name: bool = False
+
+
+class ActionRule(msgspec.Struct, frozen=True, omit_defaults=True):
     """The risk and the undo of one kind of action."""
 
     action: str
@@ -21,6 +30,11 @@ class ActionRule(msgspec.Struct, frozen=True):
     """The name of the action that undoes this one, or explicitly ``none``."""
     proposable: bool
     """Whether a plan may propose this action. ``deploy`` is allowed only as an undo."""
+    target: str = ""
+    """The kind of object on which a generic action acts. Empty for an action with its own type."""
+    parameters: tuple[ParameterRule, ...] = ()
+    always_asks: bool = False
+    """Whether the action needs approval whatever the policy."""
 
 
 class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -162,6 +176,9 @@ def decode_catalogue(data: bytes) -> Catalogue:
         raise Malformed("the action catalogue is empty or lists an action twice")
     if any(rule.undo not in {"none", *names} for rule in catalogue.rules):
         raise Malformed("the action catalogue refers to an undo action that it does not list")
+    is_generic = any(it.target or it.parameters or it.always_asks for it in catalogue.rules)
+    if is_generic and not catalogue.allows(GenericAction):
+        raise Malformed("the action catalogue has rules that need format 5")
     return catalogue
 
 

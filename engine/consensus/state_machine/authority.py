@@ -5,6 +5,7 @@
 
 from enum import Enum, auto
 
+from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE, Genesis
 from engine.core.types import (
@@ -13,6 +14,7 @@ from engine.core.types import (
     AgentRole,
     AssessmentExplained,
     AttemptApproved,
+    AttributeReported,
     AuthorId,
     AutomationFrozen,
     AutomationUnfrozen,
@@ -186,6 +188,7 @@ AUTHOR_KIND_OF: dict[type[Operation], AuthorKind] = {
     DeviceEnrolled: AuthorKind.OPERATOR,
     ClientAuthorized: AuthorKind.OPERATOR,
     WorkloadsChanged: AuthorKind.ACTUATOR,
+    AttributeReported: AuthorKind.AGENT,
 }
 RELAYED_OPERATIONS: frozenset[type[Operation]] = frozenset(
     {IncidentAcknowledged, ExternalNoteAdded}
@@ -227,10 +230,10 @@ _OBSERVER_OPERATIONS = (
     IncidentAcknowledged,
     ExternalNoteAdded,
     NoteAdded,
-    IncidentClosedManually,
     DeviceEnrolled,
 )
 _RESPONDER_OPERATIONS = (
+    IncidentClosedManually,
     PlanApproved,
     PlanRejected,
     UndoRequested,
@@ -303,10 +306,14 @@ def may_sign(operation: Operation, author: AuthorId, genesis: Genesis) -> bool:
     )
 
 
-def required_operator_role(operation: Operation) -> OperatorRole | None:
+def required_operator_role(
+    operation: Operation, ledger_format: int = NEWEST.fold
+) -> OperatorRole | None:
     """Return the operator role that ``operation`` requires, or None if it is not an operator command."""
     if AUTHOR_KIND_OF[type(operation)] is not AuthorKind.OPERATOR:
         return None
+    if isinstance(operation, IncidentClosedManually) and ledger_format < 5:
+        return OperatorRole.ANSWER
     if isinstance(operation, _OBSERVER_OPERATIONS):
         return OperatorRole.ANSWER
     return (

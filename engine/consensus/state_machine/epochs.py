@@ -150,6 +150,8 @@ def _forget_reports(docket: MachineState, successors: Sequence[AgentId]) -> None
     for handling in docket.handling.values():
         for agent in successors:
             handling.ratings.pop(AuthorId(agent), None)
+    for agent in successors:
+        docket.attributes.pop(AuthorId(agent), None)
     forget_agents(docket, successors)
     forget_change_reports(docket, successors)
 

@@ -16,6 +16,7 @@ from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import (
     action_results,
     agent_quarantine,
+    attributes,
     authority,
     check_findings,
     closing,
@@ -50,6 +51,7 @@ from engine.core.types import (
     AgentKeyReplaced,
     AssessmentExplained,
     AttemptApproved,
+    AttributeReported,
     AutomationFrozen,
     AutomationUnfrozen,
     CatalogueUpgraded,
@@ -221,7 +223,7 @@ class IncidentStateMachine(MachineState):
         version = self.law.catalogue.version
         if version < NEWEST.version and operation_sizes.version_of(operation) > version:
             raise OperationIgnored("the operation needs a newer format than this cluster uses")
-        duty = authority.required_operator_role(operation)
+        duty = authority.required_operator_role(operation, self.law.fold)
         is_allowed = duty is None or self.law.lets(self.author, duty)
         if not is_allowed and not self.changes.revokes_own_device(self.author, operation):
             raise OperationIgnored("this operator's role does not allow the operation")
@@ -333,11 +335,15 @@ class IncidentStateMachine(MachineState):
                 severity.apply_assessed_severity(self, operation)
             case AssessmentExplained():
                 plan_requests.apply_vote_reason(self, operation)
+            case AttributeReported():
+                attributes.apply_attribute_report(self, operation)
             case FactsRecorded():
                 pass  # It is recorded in the log but changes no state.
             case _:
                 operator_commands.deduplicate_command(self, operation.command)
                 self._obey(operation)
+                if isinstance(operation, PlanApproved | AttemptApproved | PlanRequested):
+                    operator_commands.keep_signed_approval(self, operation)
 
     def _obey(self, command: Command) -> None:  # noqa: C901 -- the same for people's commands
         match command:

@@ -65,6 +65,8 @@ LATER_FIELDS = {
     "change_reports": (4, 2),
     "executions": (4, 2),
     "handling": (4, 3),
+    "attributes": (5, 0),
+    "signed_approvals": (5, 0),
 }
 """The format and revision from which each later field is in digests and snapshots. Only append."""
 
@@ -145,6 +147,10 @@ class MachineState:
         """The slow steps of each incident, and the attempts whose effect cannot be judged."""
         self.handling: dict[IncidentKey, IncidentHandling] = {}
         """The declaration, the severity and the requested plans of each incident."""
+        self.attributes: dict[AuthorId, dict[tuple[str, str], tuple[str, ...]]] = {}
+        """Each agent's reported values by subject and name, oldest first."""
+        self.signed_approvals: dict[Digest, bytes] = {}
+        """By the digest of an approval, the signed submission that the actuator needs as proof."""
         self.author = AuthorId("")
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""

@@ -8,6 +8,7 @@ from engine.core.types import (
     CatalogueUpgraded,
     ChangeObserved,
     FaultKind,
+    RemediationPlan,
     RevertChange,
     RunCommand,
     SignalKind,
@@ -53,6 +54,12 @@ _SINCE: dict[object, int] = {
     **dict.fromkeys((FaultKind.BACKLOG, FaultKind.FAILED), 3),
 }
 """The format version that introduced each fault or signal kind that format 1 did not have."""
+ADDED_FIELDS: dict[type, dict[str, tuple[int, int]]] = {
+    ChangeObserved: {"undo_risks": (5, 0)},
+    RemediationPlan: {"approval_reasons": (5, 0)},
+    RevertChange: {"risks": (5, 0)},
+}
+"""The fields that released types have gained, with the version from which they may be non-empty."""
 
 
 def version_of(value: object) -> tuple[int, int]:
@@ -66,13 +73,13 @@ def version_of(value: object) -> tuple[int, int]:
             return (4, 1)
         case RunCommand(is_manual=True):
             return (4, 4)
-        case ChangeObserved(undo_risks=[_, *_]) | RevertChange(risks=[_, *_]):
-            return (5, 0)
         case tuple():
             return max(map(version_of, value), default=(1, 0))
         case Value():
             parts = (getattr(value, name) for name in value.__struct_fields__)
-            return max((value.SINCE, value.REVISION), *map(version_of, parts))
+            added = ADDED_FIELDS.get(type(value), {})
+            used = (since for name, since in added.items() if getattr(value, name))
+            return max((value.SINCE, value.REVISION), *used, *map(version_of, parts))
         case _:
             return (1, 0)
 

@@ -1,14 +1,18 @@
 """State transitions for the operator commands freeze, unfreeze, take over and note."""
 
+from engine.consensus.cluster.certificate import approval_digest
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
 from engine.core.types import (
+    AttemptApproved,
     AutomationFrozen,
     AutomationUnfrozen,
     CommandId,
     IncidentTakenOver,
     NoteAdded,
+    PlanApproved,
+    PlanRequested,
 )
 
 MAX_COMMANDS_PER_OPERATOR = 1024
@@ -52,3 +56,15 @@ def apply_note(docket: MachineState, operation: NoteAdded) -> None:
     """Check that the note's incident exists. The note stays in the log and changes no state."""
     if operation.incident not in docket.incidents:
         raise OperationIgnored("no such incident")
+
+
+def keep_signed_approval(
+    state: MachineState, approval: PlanApproved | AttemptApproved | PlanRequested
+) -> None:
+    """Store the submission of an approval that took effect, and drop those of ended attempts."""
+    if not state.keeps("signed_approvals"):
+        return
+    proposals = (it for one in state.open_incidents for it in one.attempt.proposals.values())
+    needed = {approval_digest(it.approval) for it in proposals}
+    known = state.signed_approvals | {approval_digest(approval): state.signed}
+    state.signed_approvals = {digest: raw for digest, raw in known.items() if digest in needed}

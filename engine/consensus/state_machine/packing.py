@@ -13,6 +13,7 @@ from enum import Enum
 import msgspec
 
 from engine._compat.tables import current_class_name, stored_class_name
+from engine.consensus.state_machine.operation_sizes import ADDED_FIELDS
 from engine.core.codec import Malformed
 
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
@@ -110,7 +111,9 @@ def _name_of(kind: type) -> str:
 
 
 def _fields_of(kind: type) -> tuple[str, ...]:
-    return tuple(getattr(kind, "__struct_fields__", getattr(kind, "_fields", ())))
+    """Return a type's fields as first released, so that an added field changes no signed digest."""
+    fields = getattr(kind, "__struct_fields__", getattr(kind, "_fields", ()))
+    return tuple(it for it in fields if it not in ADDED_FIELDS.get(kind, ()))
 
 
 def _resolve_class(name: str, fields: tuple[str, ...]) -> type:

@@ -10,6 +10,7 @@ that the state machine never depends on floating point. Types added after the fi
 marked as such, and do not appear in a cluster's log until the cluster is upgraded.
 """
 
+from engine.core.types.attributes import AttributeReported
 from engine.core.types.changes import (
     ChangeDeclared,
     ChangeJudged,
@@ -71,6 +72,7 @@ from engine.core.types.guarded_actions import (
     CloseIdleConnections,
     DrainReplica,
     FreeDiskSpace,
+    GenericAction,
     GuardedAction,
     ReloadService,
     RenewCertificate,
@@ -191,6 +193,7 @@ __all__ = [
     "AssessmentExplained",
     "AssessmentVerdict",
     "AttemptApproved",
+    "AttributeReported",
     "AuthorId",
     "AutomationFrozen",
     "AutomationUnfrozen",
@@ -231,6 +234,7 @@ __all__ = [
     "FlushCache",
     "ForecastWarning",
     "FreeDiskSpace",
+    "GenericAction",
     "Grown",
     "GuardedAction",
     "Hypothesis",

@@ -1,11 +1,11 @@
 """The actions that name an exact target, which the actuator checks again just before it acts.
 
 No action contains a path to delete, an SQL statement or command-line arguments. All of these types
-need revision 2 of format 4 (``docs/adr/0007``).
+need at least revision 2 of format 4 (``docs/adr/0007``).
 """
 
 from engine.core.types.check_findings import ObjectRef
-from engine.core.types.evidence import InstanceId
+from engine.core.types.evidence import InstanceId, RecordedFact
 from engine.core.types.names import Digest, Grown, ServiceName
 
 
@@ -134,6 +134,21 @@ class RunCommand(Grown, frozen=True, tag="run-command"):
     """Whether an operator requested the command, which then needs no finding. From format 4.4 on."""
 
 
+class GenericAction(Grown, frozen=True, tag="generic-action"):
+    """Action whose risk, undo, approval and parameters are data in the catalogue (``docs/adr/0008``)."""
+
+    SINCE = 5
+    service: ServiceName
+    kind: str
+    """The name of the action's rule in the catalogue."""
+    target: ObjectRef
+    precondition: Digest
+    """The digest of the target's state. The action is refused if the state differs."""
+    parameters: tuple[RecordedFact, ...] = ()
+    has_undo: bool = False
+    is_undo: bool = False
+
+
 GuardedAction = (
     RevertChange
     | StopQuery
@@ -145,5 +160,6 @@ GuardedAction = (
     | ReloadService
     | RenewCertificate
     | RunCommand
+    | GenericAction
 )
 """An action with a precondition, a dry run and a verification of its own."""

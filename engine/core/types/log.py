@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from engine.core.types.attributes import AttributeReported
 from engine.core.types.changes import ChangeDeclared, ChangeJudged, ChangeObserved, RevertRequested
 from engine.core.types.check_findings import (
     CauseIdentified,
@@ -154,6 +155,7 @@ Operation = (
     | DeviceEnrolled
     | ClientAuthorized
     | WorkloadsChanged
+    | AttributeReported
 )
 
 

@@ -77,7 +77,7 @@ class TruncatedBlastRadius(Grown, frozen=True):
     more: int
 
 
-class RemediationPlan(Value, frozen=True):
+class RemediationPlan(Value, frozen=True, omit_defaults=True):
     """A remediation plan: typed actions with the hypothesis, blast radius, risk and undo."""
 
     actions: tuple[Repair, ...]
@@ -91,6 +91,8 @@ class RemediationPlan(Value, frozen=True):
     risk: RiskLevel
     not_after_ms: int
     """Expiry time in Unix milliseconds, after which the plan must not be executed."""
+    approval_reasons: tuple[str, ...] = ()
+    """The sorted ids of the reasons for which the plan needs approval. From format 5 on."""
 
     @property
     def reached(self) -> tuple[ServiceName, ...]:

@@ -17,6 +17,7 @@ from engine.core.types import (
     FaultKind,
     FlushCache,
     FreeDiskSpace,
+    GenericAction,
     GuardedAction,
     RedeployRelease,
     ReloadService,
@@ -226,6 +227,7 @@ _GUARDED_PHRASES: dict[type[GuardedAction], str] = {
     FreeDiskSpace: "delete expendable files on the machine of {}",
     ReloadService: "reload {} to serve a valid certificate",
     RenewCertificate: "renew the certificate of {}",
+    GenericAction: "run an action from the catalogue on {}",
     RunCommand: "run a command from the settings for {}",
 }
 """Phrases without the names of objects, which come from the monitored system."""

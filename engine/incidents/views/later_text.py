@@ -15,6 +15,7 @@ from engine.core.codec import Malformed
 from engine.core.types import (
     ActedWhilePartitioned,
     AssessmentExplained,
+    AttributeReported,
     CatalogueUpgraded,
     CauseIdentified,
     ChangeDeclared,
@@ -127,6 +128,7 @@ NewestOperation = (
     | AssessmentExplained
     | DeviceEnrolled
     | ClientAuthorized
+    | AttributeReported
 )
 
 
@@ -278,6 +280,9 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             return f"declares a SEV{operation.severity} incident for {operation.subject}: {operation.title}"
         case SeverityAssessed():
             return f"rates the impact as SEV{operation.severity}"
+        case AttributeReported():
+            value = " ".join(operation.value) or "withdrawn"
+            return f"{operation.name} of {operation.subject}: {value}"
         case SeveritySet():
             return f"sets the severity to SEV{operation.severity}"
         case AssessmentExplained():

@@ -12,6 +12,7 @@ from engine.core.types import (
     EndSession,
     FlushCache,
     FreeDiskSpace,
+    GenericAction,
     GuardedAction,
     ObjectRef,
     ReloadService,
@@ -67,6 +68,9 @@ def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C9
             return "[run|ran] the undo command of {} for {}", name, service
         case RunCommand(service, name):
             return "[run|ran] the command {} for {}", name, service
+        case GenericAction(service, kind, target):
+            verb = "[undo|undid]" if action.is_undo else "[run|ran]"
+            return verb + " {} on {} of {}", kind, _named(target.kind, target), service
         case _:
             assert_never(action)
 

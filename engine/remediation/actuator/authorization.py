@@ -1,8 +1,8 @@
 """Requests to the actuator and the checks that authorize them. No I/O, telemetry or clock.
 
-The actuator trusts no sender. It checks the quorum's signatures, the plan against the catalogue,
-the expiry time, the freeze and its own rate limit. For an undo, it also checks the signed requests
-that trigger it.
+The actuator trusts no sender. It checks the quorum's signatures, the operator's signature on an
+approval, the plan against the catalogue, the expiry time, the freeze and its own rate limit. For an
+undo, it also checks the signed requests that trigger it.
 """
 
 from collections.abc import Sequence
@@ -15,18 +15,21 @@ from engine.consensus.cluster.certificate import certificate_digest, certificate
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.core.codec import NO_DIGEST, Malformed, decode
+from engine.core.codec import NO_DIGEST
 from engine.core.interfaces import ActionKey
-from engine.core.signing import Domain, Verifier
+from engine.core.signing import Verifier
 from engine.core.types import (
     AuthorId,
     Certificate,
     IncidentWorsened,
     Policy,
     Repair,
-    Signed,
-    Submission,
     UndoRequested,
+)
+from engine.remediation.actuator.approvals import (
+    approval_objection,
+    is_responder,
+    verified_submission,
 )
 
 PLAN_EXPIRED = "the plan has expired"
@@ -42,6 +45,8 @@ class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     certificate: Certificate
     undo_orders: tuple[bytes, ...] = ()
     """Encoded ``Signed`` submissions: ``IncidentWorsened`` from f+1 agents, or one operator's request."""
+    approval: bytes | msgspec.UnsetType = msgspec.UNSET
+    """The encoded ``Signed`` submission with the approval that the certificate cites. From format 5 on."""
 
 
 class ExecutionConditions(msgspec.Struct, frozen=True):
@@ -108,6 +113,9 @@ def authorization_objection(
         return f"the plan {reason}"
     if order.undo_orders:
         return _undo_objection(order, constitutions, verifier)
+    body = order.certificate.body
+    if body.approval != NO_DIGEST and catalogue.fold >= 5:
+        return approval_objection(order.approval or b"", body, constitutions, verifier)
     return ""
 
 
@@ -184,30 +192,21 @@ def _undo_signers(
     A signature counts only if its author had that key in the request's epoch and still has it.
     """
     genesis = constitutions[-1]
-    keys, agents = genesis.author_keys(), genesis.agent_keys()
+    agents = genesis.agent_keys()
     body = order.certificate.body
     voices: set[AuthorId] = set()
     for raw in order.undo_orders[: genesis.n + len(genesis.operators)]:
-        try:
-            signed = decode(raw, Signed)
-            submission = decode(signed.payload, Submission)
-        except Malformed:
+        submission = verified_submission(raw, constitutions, verifier)
+        if submission is None:
             continue
-        author, key = submission.author, keys.get(submission.author)
-        known = 0 <= submission.epoch < len(constitutions)
-        ours = submission.cluster == genesis.cluster and known
-        ours = ours and constitutions[submission.epoch].author_keys().get(author) == key
-        if (
-            key is None
-            or not ours
-            or not verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature)
-        ):
-            continue
+        author = submission.author
         for operation in submission.operations:
             match operation:
                 case IncidentWorsened() if author in agents:
                     fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
-                case UndoRequested() if author in genesis.operators:
+                case UndoRequested() if author in genesis.operators and is_responder(
+                    author, genesis
+                ):
                     fits = (operation.incident, operation.plan) == (body.incident, body.plan)
                 case _:
                     fits = False
