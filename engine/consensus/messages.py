@@ -236,7 +236,17 @@ class StableCheckpointPacket(BasePacket, frozen=True, tag="stable"):
     checkpoint: StableCheckpoint
 
 
-Request = RelayPacket | Fetch | Entries | FetchBatches | Batches | StableCheckpointPacket
+class PreVote(BasePacket, frozen=True, tag="pre-vote"):
+    """A replica's request to move to ``view``. Unlike a VIEW-CHANGE, it lets the sender keep voting.
+
+    It needs no signature: it can only cause a view change, which the bus can do by dropping messages.
+    """
+
+    epoch: Count
+    view: Count
+
+
+Request = RelayPacket | Fetch | Entries | FetchBatches | Batches | StableCheckpointPacket | PreVote
 """An unsigned packet: a request, or a response that carries its own proof."""
 Packet = Vote | ProposalPacket | Request
 

@@ -38,6 +38,7 @@ from engine.consensus.messages import (
     OrderedReply,
     Prepare,
     PrePrepare,
+    PreVote,
     ProposalPacket,
     RelayPacket,
     ReplicaStatusMessage,
@@ -457,6 +458,8 @@ class Replica:
                 self._catch_up.on_fetch_batches(peer, packet)
             case Batches():
                 self._ordering.on_batches(packet)
+            case PreVote():
+                self._succession.on_pre_vote(peer, packet)
             case stable:
                 self._catch_up.on_stable(peer, stable)
 

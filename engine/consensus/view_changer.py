@@ -12,6 +12,7 @@ from engine.consensus.messages import (
     Ballot,
     NewView,
     PrePrepare,
+    PreVote,
     ViewChange,
     Vote,
 )
@@ -22,6 +23,10 @@ from engine.consensus.view_change import NewViewPlan, check_view_change, select,
 
 class ViewChanger:
     """One replica's part in PBFT view changes, which replace a failed or slow primary.
+
+    A VIEW-CHANGE is a promise never to vote in the old view again, so a replica that sent one alone
+    could not vote until the next view change. A timeout therefore sends only a pre-vote, and the
+    replica leaves its view once f + 1 replicas want to.
 
     A callback (``behind``) reports whether this replica is provably lagging.
     """
@@ -39,6 +44,9 @@ class ViewChanger:
         self._execution = execution
         self._behind = behind
         self._newest: dict[int, tuple[ViewChange, bytes]] = {}
+        self._pre_votes: dict[int, int] = {}
+        """The highest view for which each replica has sent a pre-vote."""
+        self._pre_vote_ms = 0
         self._deadline_ms: int | None = None
         self._resend_ms = 0
         self._paced_ms = state.now_ms
@@ -54,18 +62,23 @@ class ViewChanger:
     # --- leaving a view ---------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Start a view change if a timeout has expired, or resend a pending VIEW-CHANGE."""
+        """Send a pre-vote if a timeout has expired, and resend a pending pre-vote or VIEW-CHANGE."""
         s = self._state
-        if s.entered:
+        if self._pre_votes.get(s.me, 0) > s.view:
+            is_idle = s.entered and s.oldest_work_ms() is None
+            pause_ms = s.settings.idle_status_ms if is_idle else s.settings.status_ms
+            if s.now_ms >= self._pre_vote_ms + pause_ms:
+                self._pre_vote()
+        elif s.entered:
             self._judge()
         elif self._deadline_ms is not None and s.now_ms >= self._deadline_ms:
-            self.start(s.view + 1)
-        elif s.now_ms >= self._resend_ms:
+            self._pre_vote()
+        if not s.entered and s.now_ms >= self._resend_ms:
             self._resend_ms = s.now_ms + 2 * s.settings.status_ms
             s.broadcast(Vote(s.view_change_frame))
 
     def _judge(self) -> None:
-        """Start a view change if the current primary is stalled or too slow."""
+        """Send a pre-vote if the current primary is stalled or too slow."""
         s = self._state
         judged_ms, self._paced_ms = self._paced_ms, s.now_ms
         oldest = s.oldest_work_ms()
@@ -74,12 +87,30 @@ class ViewChanger:
         if oldest is None or self._behind():
             return
         if self._overdue(oldest):
-            self.start(s.view + 1)
+            self._pre_vote()
             return
         s.pace.waited(s.now_ms - max(oldest, judged_ms, s.view_ms))
         if s.pace.is_missed:
             s.pace.give_up()
-            self.start(s.view + 1)
+            self._pre_vote()
+
+    def _pre_vote(self) -> None:
+        s = self._state
+        packet = PreVote(s.committee.epoch, s.view + 1)
+        self._pre_vote_ms = s.now_ms
+        s.broadcast(packet)
+        self.on_pre_vote(s.me, packet)
+
+    def on_pre_vote(self, replica: int, packet: PreVote) -> None:
+        """Count a replica's request for a later view.
+
+        Raises:
+            FrameRejected: The pre-vote belongs to another epoch.
+        """
+        if packet.epoch != self._state.committee.epoch:
+            raise FrameRejected("from another epoch")
+        self._pre_votes[replica] = max(packet.view, self._pre_votes.get(replica, 0))
+        self._join()
 
     def _overdue(self, oldest: int) -> bool:
         s = self._state
@@ -153,7 +184,10 @@ class ViewChanger:
         # f + 1 replicas that request higher views include an honest one (Castro and Liskov 1999,
         # section 4.5.2).
         s = self._state
-        higher = [vote.view for vote, _ in self._newest.values() if vote.view > s.view]
+        wanted = {it: view for it, view in self._pre_votes.items() if it not in s.quarantine.places}
+        for replica, (vote, _) in self._newest.items():
+            wanted[replica] = max(vote.view, wanted.get(replica, 0))
+        higher = [view for view in wanted.values() if view > s.view]
         if len(higher) >= s.committee.weak_quorum:
             self.start(min(higher))
 

@@ -24,10 +24,12 @@ from engine.consensus.messages import (
     NewView,
     Prepare,
     PrePrepare,
+    PreVote,
     ProposalPacket,
     ViewChange,
     Vote,
     decode_packet,
+    encode_packet,
 )
 from engine.consensus.replica import Replica
 from engine.consensus.resume import ReplicaStartState
@@ -216,6 +218,10 @@ class ReplicaStateGraph:
             sender, _, frame = self._wire.messages[message]
             event = Receive(self._ids[sender], frame)
         following = self._after(known, event)
+        if message < 0 and following is not None and known.replica.busy:
+            # Pre-votes only delay a view change, so the worst case is that a peer always agrees.
+            agreement = encode_packet(PreVote(self._wire.committee.epoch, 1))
+            following = self._after(following, Receive(self._ids[self.me - 1], agreement))
         # Ignore an accusation: its signed evidence is checked separately, and it has no other
         # effect.
         number = state if following is None else self._intern(following)

@@ -140,7 +140,7 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
     if isinstance(thing, LogSlot):
         attributes = attributes | _settled(thing)
     elif isinstance(thing, ViewChanger):
-        attributes = attributes | _joined(attributes["_state"])
+        attributes = attributes | _joined(attributes)
     return {
         name: _frozen(attributes[name], seen)
         for name in sorted(attributes)
@@ -176,14 +176,18 @@ def _settled(slot: LogSlot) -> dict[str, object]:
     return over
 
 
-def _joined(state: object) -> dict[str, object]:
-    """Return the view change fields to ignore when hashing the replica's state, mapped to None.
+def _joined(attributes: dict[str, object]) -> dict[str, object]:
+    """Return the view change fields without the parts to ignore when hashing the replica's state.
 
     View change votes no longer matter once the view has started, or if another replica is its primary.
     """
+    state = attributes["_state"]
     assert isinstance(state, ReplicaState)
     mine = state.is_primary and not state.entered
-    return {"_newest": None} if state.view and not mine else {}
+    pre_votes = attributes["_pre_votes"]
+    assert isinstance(pre_votes, dict)
+    pending = {replica: view for replica, view in pre_votes.items() if view > state.view}
+    return {"_pre_votes": pending, **({"_newest": None} if state.view and not mine else {})}
 
 
 def _frozen_dict(thing: dict[Hashable, object], seen: dict[int, int]) -> object:

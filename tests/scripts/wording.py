@@ -15,6 +15,7 @@ from engine.consensus.messages import (
     Packet,
     Prepare,
     PrePrepare,
+    PreVote,
     ProposalPacket,
     RelayPacket,
     ReplicaStatusMessage,
@@ -61,6 +62,8 @@ class Wording:
             case Entries():
                 numbers = [f"#{entry.sequence_number}" for entry in packet.entries]
                 return f"entries {' '.join(numbers) or 'none'}"
+            case PreVote():
+                return f"pre-vote for v{packet.view}"
             case FetchBatches():
                 return f"fetch-batches {' '.join(map(self.batch, packet.digests))}"
             case Batches():

@@ -6,6 +6,7 @@ import main
 from engine.consensus.effects import Receive, Tick
 from engine.consensus.messages import Packet, Vote, encode_packet
 from lab.simulator.model_checker import BYZANTINE_REPLICAS, ModelChecker
+from lab.simulator.replica_states import ModelMessageTable, ReplicaStateGraph
 from lab.simulator.snapshot import copy_replica, replica_digest
 from tests.unit.consensus.backup import Backup
 
@@ -26,6 +27,13 @@ def test_the_earliest_states_of_two_views_have_no_violation() -> None:
 
     assert not found.violation
     assert found.left > 0
+
+
+def test_a_timeout_in_the_model_leaves_the_view():
+    speaker = Backup().speaker
+    graph = ReplicaStateGraph(ModelMessageTable(speaker.committee), speaker.members, 2)
+
+    assert graph.view(graph.times_out(graph.begin(speaker.members.submission(1))).state) == 1
 
 
 def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_trace() -> None:

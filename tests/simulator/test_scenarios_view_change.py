@@ -11,6 +11,7 @@ from engine.consensus.messages import (
     Prepare,
     PreparedCertificate,
     PrePrepare,
+    PreVote,
     ViewChange,
     Vote,
     encode_packet,
@@ -214,3 +215,30 @@ def test_a_new_leader_that_withholds_the_new_view_is_passed_over() -> None:
     assert stage.now_ms - waited_from_ms >= stage.settings.view_change_timeout_ms - 100
     assert stage.decides(1)
     assert not stage.accusations
+
+
+def test_a_replica_that_times_out_alone_keeps_voting():
+    stage = Stage(5)
+    stage.rules.append(lambda _source, target, frame: None if target == 3 else frame)
+    stage.ask(1)
+    stage.run(3_000)
+    stage.rules.clear()
+    assert stage.decides(1)
+
+    stage.crash(stage.node(4))  # The quorum now needs replica 3.
+    stage.ask(2)
+
+    assert stage.decides(1, 2)
+    assert stage.views() == [0] * 4
+
+
+def test_lost_pre_votes_are_sent_again():
+    stage = Stage(5)
+    stage.lose(PreVote)
+    stage.crash(stage.node(0))
+    stage.ask(1)
+    assert not stage.decides(1, within_ms=3_000)
+
+    stage.rules.clear()
+
+    assert stage.decides(1)

@@ -15,6 +15,7 @@ from engine.consensus.messages import (
     Entries,
     FetchBatches,
     PreparedCertificate,
+    PreVote,
     RelayPacket,
     StableCheckpoint,
     StableCheckpointPacket,
@@ -156,6 +157,7 @@ def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
     refused = backup.refusal(2, StableCheckpointPacket(padded))
     taken = backup.refusal(3, StableCheckpointPacket(proof))
     backup.replica.step(Submit(backup.submission(2)))
+    backup.hear(3, PreVote(0, 1))
     said = [decode_packet(it.frame) for it in backup.wait(2_000) if isinstance(it, Broadcast)]
 
     assert (refused, taken) == ("checkpoint proof has more votes than a quorum", "")

@@ -20,6 +20,7 @@ from engine.consensus.messages import (
     Fetch,
     Packet,
     Prepare,
+    PreVote,
     ProposalPacket,
     ReplicaStatusMessage,
     ViewChange,
@@ -153,11 +154,12 @@ def test_a_quarantined_primary_loses_its_view_in_the_same_step() -> None:
 
 
 def test_a_quarantined_replica_is_skipped_as_primary() -> None:
-    member = Member()
+    member = Member(me=2)
     member.convict(1)
     assert member.replica.view == 0
 
     member.replica.step(Submit(member.speaker.members.submission(9)))
+    member.hear(3, PreVote(0, 1))
     effects = member.wait(1000)
 
     assert [it.view for it in member.said(effects) if isinstance(it, ViewChange)] == [2]

@@ -23,6 +23,7 @@ from engine.consensus.messages import (
     OrderedReply,
     Packet,
     PrePrepare,
+    PreVote,
     ProposalPacket,
     ReplicaStatusMessage,
     StableCheckpointPacket,
@@ -195,6 +196,9 @@ def test_an_unordered_submission_is_relayed_and_then_triggers_a_view_change(
     relayed = [it for it in backup.wait(400) if isinstance(it, Send)]
     assert [it.peer for it in relayed] == ["agent-0"]
     backup.wait(400)
+    assert backup.refusal(3, PreVote(1, 1)) == "from another epoch"
+    assert backup.replica.view == 0
+    backup.hear(3, PreVote(0, 1))
 
     assert backup.replica.view == 1
 

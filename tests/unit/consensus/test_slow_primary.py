@@ -1,7 +1,7 @@
 """A slow but responsive primary is replaced, and honest slowness does not cause endless view changes."""
 
 from engine.consensus.effects import Broadcast, Effect, Receive, Submit, Tick
-from engine.consensus.messages import Entries, ViewChange, Vote, decode_packet
+from engine.consensus.messages import Entries, PreVote, decode_packet
 from engine.consensus.pace import PrimaryPaceMonitor
 from engine.consensus.replica import Replica
 from engine.consensus.resume import ReplicaStartState
@@ -44,10 +44,8 @@ class Backup:
     def take(self, *effects: Effect) -> None:
         for effect in effects:
             packet = decode_packet(effect.frame) if isinstance(effect, Broadcast) else None
-            if isinstance(packet, Vote):
-                message = self.speaker.committee.read(packet.frame)
-                if isinstance(message, ViewChange) and message.view not in self.left:
-                    self.left.append(message.view)
+            if isinstance(packet, PreVote) and packet.view not in self.left:
+                self.left.append(packet.view)
 
 
 def test_a_primary_just_within_the_timeout_is_replaced_within_the_stated_bound() -> None:
