@@ -1,45 +1,42 @@
 """Checks that only root and the current user can modify a configured command."""
 
 import os
-import re
 import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-_INTERPRETER = re.compile(r"(ba|da|k|z|a|fi)?sh|python[\d.]*|pypy[\d.]*|perl|ruby|node|php")
-_WRAPPER_COMMANDS = {"env", "sudo", "doas", "nice", "ionice", "timeout", "setsid", "nohup"}
-_INLINE = re.compile(r"-[a-zA-Z]*[cem]")
-"""Options such as ``sh -c``, ``python -m`` and ``perl -e``, whose argument is not a script path."""
+from engine.remediation.orchestrators.command_inputs import InputKind, command_inputs
+
 MAX_LINKS = 40
 
 
 def objection_to(argv: Sequence[str]) -> str:
     """Return why ``argv`` is unsafe to run and how to fix that, or an empty string if it is safe."""
-    program, *rest = argv
+    program = argv[0]
     if not program.startswith("/"):
         return f"{program!r} is not an absolute path; use the full path"
     objection = _objection_to_file(Path(program), to_run=True)
     if objection:
         return objection
-    name = os.path.basename(program)  # noqa: PTH119 -- a word of a command
-    if name in _WRAPPER_COMMANDS:
-        behind = next((at for at, word in enumerate(rest) if word.startswith("/")), None)
-        return "" if behind is None else objection_to(rest[behind:])
-    if _INTERPRETER.fullmatch(name):
-        script = _script_in(rest)
-        if script and not script.startswith("/"):
-            return f"{name} would run {script!r}, which is not an absolute path; use the full path"
-        return _objection_to_file(Path(script), to_run=False) if script else ""
-    return ""
+    try:
+        return next(filter(None, (_objection_to_input(*it) for it in command_inputs(argv))), "")
+    except ValueError as error:
+        return f"{error}; move the command into a script"
 
 
-def _script_in(words: Sequence[str]) -> str:
-    for word in words:
-        if _INLINE.fullmatch(word):
-            return ""
-        if not word.startswith("-"):
-            return word
-    return ""
+def _objection_to_input(kind: InputKind, word: str) -> str:
+    path = Path(word)
+    if kind is InputKind.SCRIPT:
+        if not path.is_absolute():
+            return f"the script {word!r} is not an absolute path; use the full path"
+        return _objection_to_file(path, to_run=False)
+    if not path.is_absolute() or not os.access(path, os.F_OK):
+        return ""
+    if path.is_file() and (kind is InputKind.CODE or os.access(path, os.X_OK)):
+        return _objection_to_file(path, to_run=False)
+    is_code_directory = kind is InputKind.CODE and path.is_dir()
+    places = _paths_to_check(path) if is_code_directory else iter(())
+    return next(filter(None, map(_objection_to_path, places)), "")
 
 
 def _objection_to_file(path: Path, *, to_run: bool) -> str:

@@ -1,6 +1,7 @@
 """A user-defined command runs verbatim, with a timeout, and only if no other user could have changed it."""
 
 import os
+import shlex
 import signal
 import time
 from pathlib import Path
@@ -115,6 +116,43 @@ def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
     assert "is not a regular file" in objection_to((str(tmp_path),))
     Path(ctl).chmod(0o644)
     assert f"chmod +x {ctl}" in objection_to((ctl,))
+
+
+@pytest.mark.parametrize(
+    ("line", "is_refused"),
+    [
+        ("/bin/sh -e {open}/job", True),
+        ("/bin/bash -euo pipefail {open}/job", True),
+        ("/bin/bash -c {open}/job", True),
+        ("/bin/bash -lc 'cd {open} && A=b ./job now'", True),
+        ("/bin/sh -c '. {open}/data; true'", True),
+        ("/bin/sh -c 'true | nice python3 -W ignore {open}/data'", True),
+        ("{safe}/flock -n /run/job.lock {open}/job", True),
+        ("{safe}/flock /run/job.lock -c 'sh {open}/data'", True),
+        ("{safe}/java -Xmx1g -jar {open}/data", True),
+        ("{safe}/java -cp /usr/share:{open}/* Main", True),
+        ("/usr/bin/env php8.2 -d a=b {open}/data", True),
+        ("{safe}/flock {open}/data /bin/true", False),
+        ("/bin/sh -c 'touch {open}/job; cat {open}/data > {open}/copy'", False),
+        ("{safe}/runuser -u shop -- {open}/job", False),
+        ("{safe}/java -jar {safe}/flock {open}/data", False),
+        ("/bin/true restart node now", False),
+    ],
+)
+def test_code_that_others_can_change_is_found_behind_options_and_launchers(
+    tmp_path, line, is_refused
+):
+    shared = tmp_path / "open"
+    shared.mkdir()
+    shared.chmod(0o777)
+    (shared / "data").touch()
+    for program in ("flock", "java", "runuser", "open/job"):
+        script(tmp_path / program, "true")
+
+    objection = objection_to(shlex.split(line.format(open=shared, safe=tmp_path)))
+
+    refusal = f"other users can write to {shared}; run: chmod go-w {shared}"
+    assert objection == (refusal if is_refused else "")
 
 
 async def test_command_permissions_are_rechecked_before_each_run(tmp_path: Path) -> None:
