@@ -403,7 +403,7 @@ COMMANDS = (
         "notify link",
         "print a personal link for viewing and acknowledging incidents on a phone",
         "engine.cli.notify",
-        ("notify link ana", "notify link ana --days 7"),
+        ("notify link ana", "notify link ana --days 7", "notify link ana --revoke"),
         "add_link_arguments",
     ),
     Command(

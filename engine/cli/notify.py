@@ -45,6 +45,7 @@ from engine.notify.settings import (
     read_notify_config,
 )
 from engine.notify.web.key import load_or_create_link_key
+from engine.notify.web.link_revocations import LinkRevocations
 from engine.notify.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 from engine.server.external_monitor.notifier import read_notify_settings
 from engine.stream.local_instances import live_instances
@@ -163,6 +164,11 @@ def add_link_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="keep the personal link valid for N days, at most 365 (default: 30)",
     )
+    parser.add_argument(
+        "--revoke",
+        action="store_true",
+        help="invalidate all existing links of this person or mail address, and print no link",
+    )
 
 
 def add_authorize_arguments(parser: argparse.ArgumentParser) -> None:
@@ -181,6 +187,9 @@ def run(args: argparse.Namespace) -> int:
         if args.test is not None:
             return asyncio.run(_test(_settings(args), args.test))
         paths = find_instance(args.run_dir)
+        if getattr(args, "revoke", False):
+            _revoke_links(paths, args.link)
+            return 0
         if args.link is not None:
             print(personal_link(paths, args.link, SystemClock().unix_ms() + args.days * DAY_MS))
             return 0
@@ -299,6 +308,24 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
 # --- Personal links -------------------------------------------------------------------------------
 
 
+def _revoke_links(paths: DataPaths, person: str) -> None:
+    name = message_plain(person, MAX_PERSON_LENGTH)
+    if not name:
+        raise Malformed("a person's name is required. Example: notify link ana --revoke")
+    try:
+        if not paths.links_key.exists():
+            raise Malformed(f"the instance in {paths.root} has never created a link")
+        LinkRevocations(paths).revoke(name)
+    except OSError as error:
+        raise Malformed(
+            f"cannot record the revocation in {paths.links_key.parent}: {error.strerror}. "
+            "Run this command as root or as the engine's user"
+        ) from None
+    print(
+        f"{name}: all existing personal links are revoked. Recipients in [notify] still get new ones."
+    )
+
+
 def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     """Return a URL at which ``person`` can see and acknowledge all open incidents.
 
@@ -315,7 +342,9 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
             "(docs/how-to/notifications.md). Add it, then restart the engine"
         )
     link = PageLinkSigner(
-        tell.public_url, lambda: load_or_create_link_key(paths.links_key)
+        tell.public_url,
+        lambda: load_or_create_link_key(paths.links_key),
+        LinkRevocations(paths).count,
     ).personal(ALL, name, until_ms)
     if not link:
         raise Malformed(f"cannot read {paths.links_key}. Run this command as the engine's user")

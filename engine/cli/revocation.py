@@ -72,6 +72,10 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
     if was_admin and (ordered_late := await _void_unattributed(asking, after, unattributed)):
         after = await wait_for_next_epoch(asking, ordered_late, _print_line, TIMEOUT_S)
     _print_line(f"{name}: the key is revoked, and its console and window sessions are closed")
+    _print_line(
+        f"personal links in the name {name} are revoked. For links under another name or a mail "
+        f"address, run: {COMMAND} notify link NAME --revoke"
+    )
     for line in _report(name, asking.operator.name, before, after, unattributed):
         _print_line(line)
 

@@ -2,7 +2,7 @@
 
 ``NAME.MAC`` shows one notification. A personal link, ``NAME.UNTIL.PERSON.MAC``, also lets that
 person respond until it expires. The token is the last segment of the URL, so a proxy may serve the
-pages under any path. Changing the key revokes all links.
+pages under any path. Changing the key revokes all links, and one person's links can be revoked by name.
 """
 
 import hmac
@@ -41,13 +41,20 @@ class VerifiedLink(NamedTuple):
 class PageLinkSigner:
     """Creator and verifier of signed links to incident web pages."""
 
-    def __init__(self, public_url: str, key: Callable[[], bytes]) -> None:
+    def __init__(
+        self,
+        public_url: str,
+        key: Callable[[], bytes],
+        revocations: Callable[[str], int | None] | None = None,
+    ) -> None:
         """Create links under ``public_url``.
 
         ``key`` is called for each link and returns the signing key, or empty bytes if there is none.
+        ``revocations`` returns how often a person's links were revoked, or None if that is unknown.
         """
         self._url = public_url.rstrip("/")
         self._key = key
+        self._revocations = revocations
 
     def of(self, message: NotificationMessage, person: str = "", now_ms: int = 0) -> str:
         """Return the signed URL of a notification's web page, or "" if links are unavailable.
@@ -63,31 +70,40 @@ class PageLinkSigner:
 
     def personal(self, name: str, person: str, until_ms: int) -> str:
         """Return a link that lets ``person`` respond to the notification ``name`` until ``until_ms``."""
-        return self._whole(
-            f"{name}.{until_ms // 1_000}.{person[:MAX_PERSON_LENGTH].encode().hex()}"
-        )
+        person = person[:MAX_PERSON_LENGTH]
+        return self._whole(f"{name}.{until_ms // 1_000}.{person.encode().hex()}", person)
 
     def read(self, link: str, now_ms: int) -> VerifiedLink | None:
-        """Verify a link's token and return what it grants, or None if it is invalid."""
+        """Verify a link's token and return what it grants, or None if it is invalid or revoked."""
+        if len(link) > MAX_LINK_LENGTH:
+            return None
         named, _, mac = link.rpartition(".")
-        key = self._key()
-        if len(link) > MAX_LINK_LENGTH or not key:
-            return None
-        if not hmac.compare_digest(mac.encode(errors="replace"), _mac(key, named).encode()):
-            return None
         name, *rest = named.split(".")
-        if not rest:
-            return VerifiedLink(name)
         try:
-            until_ms, person = 1_000 * int(rest[0]), bytes.fromhex(rest[1]).decode()
+            until_ms = 1_000 * int(rest[0]) if rest else 0
+            person = bytes.fromhex(rest[1]).decode() if rest else ""
         except (ValueError, IndexError):
             return None
+        key = self._key_for(person)
+        expected = _mac(key, named).encode()
+        if not key or not hmac.compare_digest(mac.encode(errors="replace"), expected):
+            return None
+        if not rest:
+            return VerifiedLink(name)
         if until_ms <= now_ms:
             return VerifiedLink(name, is_late=True)
         return VerifiedLink(name, person, until_ms)
 
-    def _whole(self, named: str) -> str:
+    def _key_for(self, person: str) -> bytes:
+        """Return the key of a person's links, which changes with each revocation, or empty bytes."""
         key = self._key()
+        count = self._revocations(person) if person and self._revocations else 0
+        if not key or count is None:
+            return b""
+        return hmac.digest(key, f"revoked {count}".encode(), "sha256") if count else key
+
+    def _whole(self, named: str, person: str = "") -> str:
+        key = self._key_for(person)
         return f"{self._url}/{named}.{_mac(key, named)}" if key and self._url else ""
 
 

@@ -18,6 +18,7 @@ from engine.notify.settings import NotifyConfig
 from engine.notify.web import device_routes
 from engine.notify.web.app import WebApp
 from engine.notify.web.key import load_or_create_link_key
+from engine.notify.web.link_revocations import LinkRevocations
 from engine.notify.web.links import PageLinkSigner
 from engine.notify.web.page_data import IncidentPageStore
 from engine.notify.web.server import PageServer
@@ -45,7 +46,10 @@ class IncidentWebPages:
         self._journal = journal
         self._clock = clock
         self._sheets = IncidentPageStore(journal.sheet)
-        self._links = PageLinkSigner(tell.public_url, lambda: load_or_create_link_key(key))
+        revocations = LinkRevocations(paths).count if paths is not None else None
+        self._links = PageLinkSigner(
+            tell.public_url, lambda: load_or_create_link_key(key), revocations
+        )
         site = Site(tell.public_url, self._links, self._sheets, take, token_hex, zone_of(tell))
         host, _, port = tell.listen.rpartition(":")
         app = None

@@ -30,14 +30,14 @@ SUCCESSOR = AuthorId(f"{COMMUNICATION} successor")
 class Chronicle:
     """A log in which the fifth agent is replaced: 49 entries, the last one in epoch 1."""
 
-    def __init__(self, folder: Path, rules: Rules | None = None) -> None:
+    def __init__(self, folder: Path, rules: Rules | None = None, changes=()) -> None:
         """Build the log. If ``rules`` is given, that policy takes effect in epoch 1."""
         self.harness = ClusterHarness()
         signer = signer_of(SUCCESSOR)
         change = self.harness.replaced(COMMUNICATION)
         assert claim(COMMUNICATION, self.harness.genesis, signer) == change.claim
         policy = () if rules is None else (self.harness.configured(rules),)
-        _, signed = self.harness.sign(OPERATOR, change, *policy)
+        _, signed = self.harness.sign(OPERATOR, change, *policy, *changes)
         self.notary = Notary(self.harness, folder)
         self.epochs = Epochs(Committee(self.harness.genesis, VERIFIER))
         self.entries: list[LedgerEntry] = []
