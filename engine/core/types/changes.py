@@ -57,7 +57,7 @@ class Figure(Grown, frozen=True):
 
 
 class ChangeObserved(Grown, frozen=True, tag="change-observed"):
-    """An agent's report that one part of a service has changed. The digest of all fields is its id."""
+    """An agent's report that one part of a service has changed. Its id covers all fields but the risks."""
 
     SINCE = 4
     REVISION = 2

@@ -23,6 +23,7 @@ from engine.core.types import (
     AssessmentExplained,
     AssessmentVerdict,
     AttemptApproved,
+    AttributeReported,
     AuthorId,
     AutomationFrozen,
     AutomationUnfrozen,
@@ -475,6 +476,9 @@ TABLE: dict[type[Operation], Row] = {
         nothing, lambda c, a: IncidentDeclared(c.command(), "checkout", 2, "Slow"), (OPERATOR,)
     ),
     SeverityAssessed: Row(is_open, lambda c, a: SeverityAssessed(CHECKOUT, 2), AGENTS),
+    AttributeReported: Row(
+        is_open, lambda c, a: AttributeReported(CHECKOUT, "colour", ("red",)), AGENTS
+    ),
     SeveritySet: Row(is_open, lambda c, a: SeveritySet(c.command(), CHECKOUT, 2), (OPERATOR,)),
     PlanRequested: Row(
         is_open, lambda c, a: PlanRequested(c.command(), CHECKOUT, restart()), (OPERATOR,)

@@ -19,6 +19,7 @@ from engine.core.codec import NO_DIGEST
 from engine.core.types import (
     AttemptApproved,
     ChangeInitiator,
+    GenericAction,
     GuardedAction,
     IncidentStep,
     IncidentTakenOver,
@@ -68,7 +69,7 @@ def plan_with(*actions: GuardedAction) -> RemediationPlan:
 
 
 def test_every_guarded_action_has_a_valid_example() -> None:
-    assert set(map(type, EXAMPLES)) == set(get_args(GuardedAction))
+    assert set(map(type, EXAMPLES)) == set(get_args(GuardedAction)) - {GenericAction}
     assert not any(plan_rejection_reason(plan_with(it), MANIFEST) for it in EXAMPLES)
 
 

@@ -5,11 +5,17 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from engine.consensus.cluster.certificate import certificate_digest, plan_digest, sign_body
+from engine.consensus.cluster.certificate import (
+    approval_digest,
+    certificate_digest,
+    plan_digest,
+    sign_body,
+)
 from engine.consensus.cluster.policy import Automation, Limits, Rules
 from engine.core.codec import NO_DIGEST, encode
 from engine.core.interfaces import ActionKey
 from engine.core.types import (
+    AttemptApproved,
     AuthorId,
     AutomationFrozen,
     AutomationUnfrozen,
@@ -17,7 +23,6 @@ from engine.core.types import (
     CertificateBody,
     CommandId,
     DeviceEnrolled,
-    Digest,
     FleetReplaced,
     IncidentStep,
     IncidentWorsened,
@@ -299,8 +304,10 @@ async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_pr
     await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
     assert not machine.shop.effects
 
-    approved = msgspec.structs.replace(unapproved, approval=Digest(b"a" * 32))
-    await machine.obey(ActionRequest(signed_by_all(approved, restart())))
+    approval = AttemptApproved(harness.command(), CHECKOUT, 1, unapproved.plan, approved=True)
+    approved = msgspec.structs.replace(unapproved, approval=approval_digest(approval))
+    _, proof = harness.sign(OPERATOR, approval)
+    await machine.obey(ActionRequest(signed_by_all(approved, restart()), approval=proof))
     assert len(machine.shop.effects) == 1
 
 
@@ -369,8 +376,10 @@ async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan
     unapproved = msgspec.structs.replace(certificate.body, approval=NO_DIGEST)
 
     await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
-    assert not machine.shop.effects
     await machine.obey(ActionRequest(certificate))
+    assert not machine.shop.effects
+    proof = harness.council.signed_approvals[certificate.body.approval]
+    await machine.obey(ActionRequest(certificate, approval=proof))
 
     assert len(machine.shop.effects) == 1
 
