@@ -6,6 +6,8 @@ from engine.changes.observer import ChangeOwner
 from engine.core.codec import digest_of, encode
 from engine.core.types import ChangeDeclared, ChangeObserved, ChangeVerdict, Digest, Figure
 
+RISKS_FORMAT = 5
+"""The first ledger format that stores the risks of an undo."""
 SHORT_ID_CHARS = 8
 ROUTE_DIGEST_CHARS = 16
 MAX_REPORTED_CHANGES = 192
@@ -13,8 +15,20 @@ MAX_UNREADABLE = 64
 """These two limits keep a machine's report well within one message on the bus."""
 
 
+def record_in_format(record: ChangeObserved, ledger_format: int) -> ChangeObserved:
+    """Return ``record`` without the fields that a ledger of the given format cannot store."""
+    if ledger_format >= RISKS_FORMAT or not record.undo_risks:
+        return record
+    return msgspec.structs.replace(record, undo_risks=())
+
+
 def change_id(record: ChangeObserved | ChangeDeclared) -> Digest:
-    """Return the id by which the ledger and the change log refer to a change."""
+    """Return the id by which the ledger and the change log refer to a change.
+
+    The id leaves out the risks, so that it is the same in a ledger whose format cannot store them.
+    """
+    if isinstance(record, ChangeObserved):
+        record = record_in_format(record, RISKS_FORMAT - 1)
     return digest_of("change", encode(record))
 
 
@@ -186,6 +200,13 @@ class EarlierSecrets(msgspec.Struct, frozen=True, array_like=True):
     names: tuple[str, ...]
 
 
+class StateRisks(msgspec.Struct, frozen=True, array_like=True):
+    """The ids of the risks of restoring ``state``."""
+
+    state: Digest
+    risks: tuple[str, ...]
+
+
 class ServiceState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The digests of a service's current state and of the saved states that can be restored."""
 
@@ -201,6 +222,11 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     since_ms: int = 0
     """When the service was first read, in Unix milliseconds, or 0 if that is not known."""
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
+    risks: tuple[StateRisks, ...] = ()
+
+    def risks_of(self, state: Digest) -> tuple[str, ...]:
+        """Return the ids of the risks for which restoring ``state`` needs approval."""
+        return next((it.risks for it in self.risks if it.state == state), ())
 
     def secrets_restored_by(self, state: Digest) -> tuple[str, ...]:
         """Return the names of the variables and files to which ``state`` would give an earlier secret."""

@@ -78,6 +78,10 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether this release has migration files that the known one lacks."""
     is_undo: bool = False
     """Whether the system records Incident Commander as the author of this state."""
+    fingerprints: Mapping[str, str] = {}
+    """By risk id, a value that an undo cannot change without approval, such as the lockfiles' digest."""
+    replacement_risks: tuple[str, ...] = ()
+    """The ids of the risks of replacing this state by any other (``engine.changes.undo_risks``)."""
 
     @property
     def key(self) -> tuple[str, ChangeKind, str]:

@@ -21,6 +21,7 @@ from engine.changes.model import Change, ServiceState
 from engine.changes.observer import Part, PartsReading
 from engine.changes.rate_limit import ChangeRate
 from engine.changes.restored_secrets import restored_secrets
+from engine.changes.undo_risks import undo_risks
 from engine.changes.undo_steps import undo_step
 from engine.checks.collector import ServiceTarget
 from engine.checks.wording import counted
@@ -435,6 +436,7 @@ class ChangeTracker:
                 by=ChangeInitiator.SWARM if is_ours else by,
                 has_migration=part.kind is ChangeKind.SCHEMA or part.has_migration,
                 replaces_secret=bool(restored_secrets(new, old)),
+                undo_risks=undo_risks(new, old),
             ),
             name=name,
             summary=summary_of(old, new, diff, self._redact),

@@ -152,6 +152,7 @@ class ReferenceStateMachine:
                     | StopQuery(has_writes=True)
                     | RevertChange(has_migration=True)
                     | RevertChange(restores_secret=True)
+                    | RevertChange(risks=[_, *_])
                     | RunCommand(is_relayed=True)
                 ):
                     if certificate.body.approval == NO_DIGEST:

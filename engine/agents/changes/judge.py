@@ -6,7 +6,7 @@ from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
 from engine.agents.scope import is_about_findings, scope_of
 from engine.agents.stopwatch import Now
-from engine.changes.model import ChangeReadings
+from engine.changes.model import ChangeReadings, record_in_format
 from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
 from engine.changes.verdicts.ids import Reason
 from engine.changes.verdicts.rules import UNDECIDED_AFTER_MS, judge_leak
@@ -274,6 +274,7 @@ class ChangeJudge:
             record = change.record
             if change_id in self._agreed or not isinstance(record, ChangeObserved):
                 continue
+            record = record_in_format(record, self._machine.law.catalogue.fold)
             if needs_report(self._machine, self._agent, record):
                 yield (change_id, ""), record
 

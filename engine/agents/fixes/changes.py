@@ -11,6 +11,8 @@ from engine.agents.changes.diagnosis import (
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
 from engine.agents.direct_causes import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
+from engine.changes.model import RISKS_FORMAT
+from engine.changes.undo_risks import merged_risks
 from engine.changes.verdicts.blame import Standing, Suspicion
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
@@ -101,7 +103,9 @@ class RevertRemedy(Remedy):
             it.standing is Standing.BLAMED for it in deployed_together(window, own)
         )
         return window.changes.is_current(action.service, now_ms) and (
-            state.current != action.expected or (is_healthy and not is_shared)
+            state.current != action.expected
+            or not set(state.risks_of(action.restored)).issubset(action.risks)
+            or (is_healthy and not is_shared)
         )
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
@@ -131,8 +135,12 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
         and _is_justified(blamed, view)
         and not _has_migration(blamed.service, [agreed.record], view)
         and not any(
-            isinstance(it.record, ChangeObserved) and it.record.replaces_secret
-            for it in view.machine.service_changes.get(blamed.service, ())
+            isinstance(it.record, ChangeObserved)
+            and (it.record.replaces_secret or it.record.undo_risks)
+            for it in (
+                *view.machine.service_changes.get(blamed.service, ()),
+                *view.window.changes.of(blamed.service),
+            )
             if it.id in blamed.changes
         )
     )
@@ -238,8 +246,17 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     restores_secret = bool(state.secrets_restored_by(restored)) or any(
         it.replaces_secret for it in undone
     )
+    risks = merged_risks((state.risks_of(restored), *(it.undo_risks for it in undone)))
+    if risks and view.machine.law.catalogue.fold < RISKS_FORMAT:
+        return None  # This ledger cannot make the plan wait for an approval.
     return RevertChange(
-        service, deployment.changes[0], state.current, restored, has_migration, restores_secret
+        service,
+        deployment.changes[0],
+        state.current,
+        restored,
+        has_migration,
+        restores_secret,
+        risks,
     )
 
 

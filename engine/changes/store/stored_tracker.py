@@ -1,6 +1,7 @@
 """A change tracker whose histories survive a restart, and that keeps working on a full disk."""
 
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import structlog
@@ -8,12 +9,13 @@ from msgspec.structs import replace
 
 from engine.changes.history import TrackerOutput
 from engine.changes.masking import Redactor, mask_label
-from engine.changes.model import Change, EarlierSecrets, ServiceState
+from engine.changes.model import Change, EarlierSecrets, ServiceState, StateRisks
 from engine.changes.observer import Part
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.private_store import FILE_NAME, STORE_ERRORS, PrivateStore
 from engine.changes.tracker import ChangeTracker
+from engine.changes.undo_risks import merged_risks, undo_risks
 from engine.checks.collector import ServiceTarget
 from engine.core.types import Digest
 
@@ -39,6 +41,7 @@ class StoredTracker:
         self._redact = redact
         self._compared: dict[tuple[Digest | None, Digest], list[str]] = {}
         """The names of the earlier secrets, by the current and the saved version of a part."""
+        self._risks: dict[tuple[Digest | None, Digest | None], tuple[str, ...]] = {}
         self.on_undelivered: Callable[[], None] = lambda: None
         """Called when there are new changes for the engine."""
 
@@ -76,6 +79,9 @@ class StoredTracker:
         tracker = self.tracker
         if not (always or tracker.output.services):
             return
+        # The fingerprints of a part can change while its version stays the same.
+        updated = tracker.output.versions.keys()
+        self._risks = {pair: it for pair, it in self._risks.items() if updated.isdisjoint(pair)}
         has_changes = bool(tracker.output.changes)
         try:
             self._write()
@@ -106,10 +112,31 @@ class StoredTracker:
             return None
 
     def state_of(self, service: str, services: Sequence[ServiceTarget]) -> ServiceState:
-        """Return the states of a service that has a history, with the secrets that each would restore."""
+        """Return the states of a service that has a history, with the secrets and risks of each."""
         state = self.tracker.state_of(service, services)
         found = (EarlierSecrets(it, self._earlier_secrets(service, it)) for it in state.restorable)
-        return replace(state, earlier_secrets=tuple(it for it in found if it.names))
+        risks = (StateRisks(it, self._risks_of(service, it)) for it in state.restorable)
+        return replace(
+            state,
+            earlier_secrets=tuple(it for it in found if it.names),
+            risks=tuple(it for it in risks if it.risks),
+        )
+
+    def _risks_of(self, service: str, state: Digest) -> tuple[str, ...]:
+        history = self.tracker.histories[service]
+        now, then = history.states[history.current].parts, history.states[state].parts
+        pairs = {(now.get(it), then.get(it)) for it in {*now, *then} if now.get(it) != then.get(it)}
+        if len(self._risks) >= MAX_COMPARISONS:
+            self._risks.clear()
+        for pair in pairs - self._risks.keys():
+            with suppress(*STORE_ERRORS):  # The undo refuses a state that it cannot read.
+                self._risks[pair] = undo_risks(*map(self._part, pair))
+        return merged_risks(self._risks.get(it, ()) for it in pairs)
+
+    def _part(self, version: Digest | None) -> Part | None:
+        if version is None:
+            return None
+        return self.tracker.output.versions.get(version) or self._store.part(version)
 
     def _earlier_secrets(self, service: str, state: Digest) -> tuple[str, ...]:
         history = self.tracker.histories[service]
@@ -129,10 +156,7 @@ class StoredTracker:
         if (current, saved) not in self._compared:
             if len(self._compared) >= MAX_COMPARISONS:
                 self._compared.clear()
-            unsaved = self.tracker.output.versions
-            now, then = (
-                (unsaved.get(it) or self._store.part(it)) if it else None for it in (current, saved)
-            )
+            now, then = self._part(current), self._part(saved)
             self._compared[current, saved] = restored_secrets(now, then)
         return self._compared[current, saved]
 

@@ -2,6 +2,7 @@
 
 from typing import assert_never
 
+from engine.changes.undo_risks import risk_reason
 from engine.consensus.cluster.finding_refs import (
     is_digest,
     is_plain_name,
@@ -31,6 +32,8 @@ from engine.core.types import (
 def guarded_rejection_reason(action: GuardedAction) -> str:
     """Return what is wrong with the fields of a proposed action, or an empty string."""
     match action:
+        case RevertChange() if not are_valid_risks(action.risks):
+            is_valid, needed = False, "its risks by their sorted ids"
         case RevertChange():
             is_valid = action.expected != action.restored and all(
                 map(is_digest, (action.change, action.expected, action.restored))
@@ -61,6 +64,11 @@ def guarded_rejection_reason(action: GuardedAction) -> str:
             assert_never(action)
     tag = action.__struct_config__.tag
     return "" if is_valid else f"has an invalid {tag} action, which must name {needed}"
+
+
+def are_valid_risks(risks: tuple[str, ...]) -> bool:
+    """Check whether the risks of an undo are sorted, distinct ids. They need not be known."""
+    return all(map(_is_name, risks)) and list(risks) == sorted(set(risks))
 
 
 def is_worker_restart(plan: RemediationPlan) -> bool:
@@ -97,6 +105,8 @@ def _approval_reason(action: Repair) -> str:
             return "the undo restores an earlier value of a secret"
         case RevertChange(has_migration=True):
             return "the change came with a schema change, which is not reverted"
+        case RevertChange(risks=[first, *_]):
+            return risk_reason(first)
         case _:
             return ""
 

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable
 from statistics import median_high
 
 from engine.changes.model import change_id
+from engine.consensus.cluster.action_guards import are_valid_risks
 from engine.consensus.cluster.finding_refs import (
     is_digest,
     is_plain_name,
@@ -15,6 +16,7 @@ from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_lifecycle import is_executor_of
 from engine.consensus.state_machine.state import AgreedChange, StateEvent
+from engine.core.codec import digest_of, encode
 from engine.core.types import (
     AuthorId,
     ChangeDeclared,
@@ -88,7 +90,7 @@ def apply_observed_change(state: MachineState, operation: ChangeObserved) -> Non
     is_node = is_executor_of(state, operation.service)
     if not is_node and author_kind_of(state.author, state.genesis) is AuthorKind.HANDS:
         raise OperationIgnored("the service is not on this executor's node")
-    change = change_id(operation)
+    change = _report_key(operation)
     reporters = state.change_reports.get(change, set()) | {state.author}
     if not (is_node or state.says_enough(reporters)):
         own = [key for key, who in state.change_reports.items() if state.author in who]
@@ -97,7 +99,7 @@ def apply_observed_change(state: MachineState, operation: ChangeObserved) -> Non
         state.change_reports[change] = reporters
         return
     state.change_reports.pop(change, None)
-    _record(state, AgreedChange(change, operation, reporters, state.sequence_number))
+    _record(state, AgreedChange(change_id(operation), operation, reporters, state.sequence_number))
     if len(_observed(state, operation.service)) > MAX_OBSERVED_PER_SERVICE:
         state.service_changes[operation.service].remove(_next_evicted(state, operation.service))
 
@@ -128,17 +130,24 @@ def _report_rejection_reason(state: MachineState, author: AuthorId, record: Chan
     states_are_valid = all(not it or is_digest(it) for it in (record.old, record.new))
     if not (states_are_valid and is_valid_object(record.object) and is_valid_time(record.at_ms)):
         return "the change has an invalid name, digest or time"
-    observed = _observed(state, record.service)
-    if any(it.record == record for it in observed):
+    if not are_valid_risks(record.undo_risks):
+        return "the change has invalid risks"
+    observed, change = _observed(state, record.service), change_id(record)
+    if any(it.id == change for it in observed):
         return "this change is already recorded"
     if (
         len(observed) >= MAX_OBSERVED_PER_SERVICE
         and record.at_ms <= _next_evicted(state, record.service).record.at_ms
     ):
         return "the change is older than the changes that are kept"
-    if author in state.change_reports.get(change_id(record), ()):
+    if author in state.change_reports.get(_report_key(record), ()):
         return "this agent has already reported this"
     return ""
+
+
+def _report_key(record: ChangeObserved) -> Digest:
+    """Return the digest of all fields, so that reports count together only if their risks agree too."""
+    return digest_of("change", encode(record))
 
 
 def _record(state: MachineState, change: AgreedChange) -> None:
@@ -242,7 +251,7 @@ def apply_revert_request(state: MachineState, operation: RevertRequested) -> Non
 
 
 def require_consistent_reverts(state: MachineState, plan: RemediationPlan) -> None:
-    """Reject a plan that reverts a declared change, or omits a recorded one's migration or secret."""
+    """Reject a plan that reverts a declared change, or omits a migration, a secret or a risk."""
     for action in plan.actions:
         if not isinstance(action, RevertChange) or not (found := find_change(state, action.change)):
             continue
@@ -250,11 +259,14 @@ def require_consistent_reverts(state: MachineState, plan: RemediationPlan) -> No
             raise OperationIgnored("the plan reverts a change that was only declared")
         if found.record.has_migration and not action.has_migration:
             raise OperationIgnored("the plan omits that the change came with a migration")
-        undone = (it.record for it in (found, *changes_reverted_by(state, action)))
+        undone = [it.record for it in (found, *changes_reverted_by(state, action))]
         if not action.restores_secret and any(
             isinstance(it, ChangeObserved) and it.replaces_secret for it in undone
         ):
             raise OperationIgnored("the plan omits that it restores an earlier secret")
+        risks = {risk for it in undone if isinstance(it, ChangeObserved) for risk in it.undo_risks}
+        if not risks.issubset(action.risks):
+            raise OperationIgnored("the plan omits a risk of the undo")
 
 
 def changes_reverted_by(state: MachineState, action: RevertChange) -> list[AgreedChange]:

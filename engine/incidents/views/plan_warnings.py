@@ -4,6 +4,7 @@ from engine.agents.data_loss import unsaved_data
 from engine.agents.fixes.certificates import certificate_source
 from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
+from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.summary.guarded_phrases import irreversibility_warning
 from engine.notify.summary.phrases import join_with_and
@@ -33,6 +34,8 @@ def specific_warnings(
         for it in plan.actions
         if isinstance(it, RevertChange) and it.restores_secret
     ]
+    risks = merged_risks(it.risks for it in plan.actions if isinstance(it, RevertChange))
+    sentences += map(risk_warning, risks)
     if window is not None:
         readings = (reading_for(it, window, now_ms) for it in plan.actions)
         sentences += [it.target.description for it in readings if it is not None]

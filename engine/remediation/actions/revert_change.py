@@ -11,6 +11,7 @@ import structlog
 from engine.changes.observer import Part
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.saved_states import SavedStates
+from engine.changes.undo_risks import WEAKER_PROTECTION, merged_risks, risk_reason, undo_risks
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.types import Digest, RevertChange
 from engine.remediation.actions.handler import ActionHandler
@@ -136,6 +137,7 @@ class RevertChangeHandler(ActionHandler[RevertChange]):
             )
         changes = parts_to_restore(live, expected, restored)
         self._require_declared_secrets(action, expected, restored)
+        self._require_declared_risks(action, changes)
         keys = {*_HOST_KEYS, *(it.key for it in self._restorers)}
         if unknown := [it.part.name for it in changes if keys.isdisjoint(it.part.restore)]:
             raise ActionRefusedError(f"{unknown[0]} cannot be restored on this machine")
@@ -149,12 +151,21 @@ class RevertChangeHandler(ActionHandler[RevertChange]):
         self, action: RevertChange, expected: Sequence[Part], restored: Sequence[Part]
     ) -> None:
         """Refuse to restore an earlier secret without approval. Taking back an undo restores the newest."""
-        is_reversal = self._replaced.get(action.service) == (action.change, action.restored)
-        if action.restores_secret or is_reversal:
+        if action.restores_secret or self._is_reversal(action):
             return
         current = {it.key: it for it in expected}
         if any(restored_secrets(current.get(it.key), it) for it in restored):
             raise ActionRefusedError("the undo restores an earlier secret, so it needs approval")
+
+    def _require_declared_risks(self, action: RevertChange, changes: Sequence[PartChange]) -> None:
+        """Refuse a risk that nobody approved. Taking back an undo restores the user's own protection."""
+        accepted = {*action.risks, *([WEAKER_PROTECTION] if self._is_reversal(action) else [])}
+        for risk in merged_risks(undo_risks(*it) for it in changes):
+            if risk not in accepted:
+                raise ActionRefusedError(f"approval is required, because {risk_reason(risk)}")
+
+    def _is_reversal(self, action: RevertChange) -> bool:
+        return self._replaced.get(action.service) == (action.change, action.restored)
 
     def _parts(self, action: RevertChange, state: Digest) -> tuple[Part, ...]:
         parts = self._states.parts(action.service, state)

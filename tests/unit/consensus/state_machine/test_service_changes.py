@@ -246,6 +246,19 @@ def test_a_plan_cannot_hide_that_it_restores_a_secret_of_a_later_change() -> Non
     assert "secret" in harness.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, plan))
 
 
+def test_neither_a_plan_nor_one_agent_can_hide_a_risk() -> None:
+    harness, risky = ClusterHarness(), replace(change(1), undo_risks=("mounts",))
+    harness.open()
+    harness.say(PAIR[0], risky)
+    harness.say(PAIR[1], change(1))
+    assert not harness.council.service_changes
+    harness.say(PAIR[1], risky)
+
+    assert "already recorded" in harness.ignored(PAIR[0], change(1))
+    plan = plan_of(RevertChange(PAYMENTS, change_id(risky), state(1), state(0)), service=PAYMENTS)
+    assert "omits a risk" in harness.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, plan))
+
+
 def test_a_snapshot_keeps_changes_and_verdicts() -> None:
     harness, packer = ClusterHarness(), Packer()
     found = recorded(harness, change(1))

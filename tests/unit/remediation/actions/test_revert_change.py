@@ -187,12 +187,14 @@ async def test_a_deleted_file_is_restored(site):
     assert site.conf.read_text() == "good\n"
 
 
-async def test_changed_permissions_are_restored(site):
+async def test_changed_permissions_are_widened_only_with_approval(site):
     site.conf.chmod(0o644)
     healthy = await site.current(APP)
     site.conf.chmod(0o600)
 
-    assert (await site.perform(await site.undo_to(healthy))).outcome is OutcomeKind.DONE
+    assert "removes a protection" in (await site.perform(await site.undo_to(healthy))).reason
+    approved = await site.undo_to(healthy, risks=("weaker-protection",))
+    assert (await site.perform(approved, 2)).outcome is OutcomeKind.DONE
     assert site.conf.stat().st_mode & 0o777 == 0o644
 
 

@@ -1,0 +1,99 @@
+"""The reasons, besides migrations and secrets, for which an undo needs approval. No I/O."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from engine.changes.observer import Part
+
+BUILD_OUTPUT = "build-output"
+CONTAINER_FILES = "container-files"
+DATA_STORE_VERSION = "data-store-version"
+LOCKFILES = "lockfiles"
+MOUNTS = "mounts"
+SQLITE_SCHEMA = "sqlite-schema"
+SUBMODULES = "submodules"
+WEAKER_PROTECTION = "weaker-protection"
+
+
+class _Wording(NamedTuple):
+    reason: str
+    consequence: str
+
+
+_WORDING = {
+    BUILD_OUTPUT: _Wording(
+        "the checkout has build output that the undo does not rebuild",
+        "Run the build again afterwards, or the service may keep running the newer code.",
+    ),
+    CONTAINER_FILES: _Wording(
+        "the container has written files outside its volumes",
+        "The container that replaces it does not have these files.",
+    ),
+    DATA_STORE_VERSION: _Wording(
+        "the undo changes the version of a data store",
+        "The earlier version may be unable to read the data, so take a backup first.",
+    ),
+    LOCKFILES: _Wording(
+        "the undo changes a lockfile, but not the installed dependencies",
+        "Install the dependencies again afterwards.",
+    ),
+    MOUNTS: _Wording(
+        "the undo changes which volumes or directories are mounted",
+        "The service may no longer see the data that it has written since the change.",
+    ),
+    SQLITE_SCHEMA: _Wording(
+        "the schema of a SQLite database changed too and is not reverted",
+        "The earlier version may not work with it.",
+    ),
+    SUBMODULES: _Wording(
+        "the undo changes a git submodule",
+        "Its files are reset too, but nothing that was built or installed from them.",
+    ),
+    WEAKER_PROTECTION: _Wording(
+        "the undo removes a protection that the change added",
+        "Users or clients that the change locked out get access again.",
+    ),
+}
+
+
+def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
+    """Return the sorted ids of the risks of replacing ``current`` by ``saved``, another version of it.
+
+    None stands for a part that does not exist.
+    """
+    found = set(current.replacement_risks if current else ())
+    if current is not None and saved is not None:
+        now, then = current.fingerprints, saved.fingerprints
+        found |= {it for it in {*now, *then} if now.get(it, "") != then.get(it, "")}
+        if _widens_access(current, saved):
+            found.add(WEAKER_PROTECTION)
+    return tuple(sorted(found))
+
+
+def merged_risks(groups: Iterable[Iterable[str]]) -> tuple[str, ...]:
+    """Return the ids of all groups, sorted and without duplicates."""
+    return tuple(sorted({it for group in groups for it in group}))
+
+
+def risk_reason(risk: str) -> str:
+    """Return why an undo needs approval, as a clause. A newer release may report an unknown id."""
+    return _WORDING[risk].reason if risk in _WORDING else f"the undo has the risk {risk}"
+
+
+def risk_warning(risk: str) -> str:
+    """Return the sentences that a person reads before approving an undo."""
+    reason = risk_reason(risk)
+    consequence = _WORDING[risk].consequence if risk in _WORDING else ""
+    return f"{reason[0].upper()}{reason[1:]}. {consequence}".rstrip()
+
+
+def _widens_access(current: Part, saved: Part) -> bool:
+    """Check whether the saved mode, owner or group of a file admits a user who is now locked out."""
+    now, then = current.restore, saved.restore
+    if "mode" not in now or "mode" not in then:
+        return False
+    mode, saved_mode = int(now["mode"], 8), int(then["mode"], 8)
+    if saved_mode & ~mode & 0o066:
+        return True
+    owners = ("uid", "gid") if saved_mode & 0o060 else ("uid",)
+    return not mode & 0o004 and any(then.get(it) not in {now.get(it), "0"} for it in owners)
