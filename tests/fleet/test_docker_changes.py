@@ -5,16 +5,18 @@ import json
 import tempfile
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from engine.changes.observer import Part
+from engine.changes.undo_risks import undo_risks
 from engine.checks.collector import CheckContext
 from engine.core.types import ChangeKind
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.docker.images import KEPT_IMAGES, KEPT_REPOSITORY
+from engine.remediation.orchestrators.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
 from engine.remediation.orchestrators.docker.observer import ContainerObserver
 from engine.remediation.orchestrators.docker.restorer import ContainerRestorer
 from engine.remediation.orchestrators.restorer import PartChange
@@ -249,3 +251,65 @@ def test_only_the_newest_images_stay_tagged(plain: Site) -> None:
 
     kept = plain.machine.run("docker", "images", "-q", "--no-trunc", f"{KEPT_REPOSITORY}/web")
     assert sorted(kept.split()) == sorted(images[1:])
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+def test_an_undo_returns_to_the_anonymous_volume_and_never_to_an_empty_one(project, is_pruned):
+    docker = partial(project.machine.run, "docker")
+    good = project.read()
+    docker("exec", "shop-web-2", "sh", "-c", "echo orders >/scratch/file")
+    (project.folder / "compose.yaml").write_text(
+        PROJECT.replace("[/scratch,", '["files:/scratch",')
+    )
+    project.compose("up", "--detach", "--no-deps", "web")
+    changes = project.changes(good)
+    assert [undo_risks(*it) for it in changes] == [("mounts",)]
+
+    if is_pruned:
+        docker("volume", "prune", "--force")
+        with pytest.raises(ActionRefusedError, match="would start with an empty /scratch"):
+            project.restore(changes)
+    else:
+        assert project.restore(changes) == ""
+        assert (
+            docker("exec", "shop-web-2", "sh", "-c", "read it </scratch/file; echo $it") == "orders"
+        )
+
+
+def test_files_outside_the_volumes_are_saved(project):
+    docker = partial(project.machine.run, "docker")
+    good = project.read()
+    (project.folder / ".env").write_text("TAG=1.1\n")
+    project.compose("up", "--detach", "--no-deps", "web")
+    docker("exec", "shop-web-2", "sh", "-c", "echo upload >/photo")
+    clean, written = (
+        copy_name(it, project.inspect(it, "{{.Id}}")) for it in ("shop-web-1", "shop-web-2")
+    )
+    changes = project.changes(good)
+
+    assert project.restore(changes) == ""
+
+    assert [undo_risks(*it) for it in changes] == [()]
+    assert docker("run", "--rm", written, "sh", "-c", "read it </photo; echo $it") == "upload"
+    assert not docker("images", "--quiet", clean)
+
+
+def test_a_second_undo_saves_the_plain_container_that_the_first_one_kept(plain):
+    run_web(plain, "shop/web:1.0")
+    good, copies = plain.read(), []
+    for _ in range(2):
+        run_web(plain, "shop/web:1.1")
+        copies.append(copy_name("web", plain.inspect("web", "{{.Id}}")))
+        assert plain.restore(plain.changes(good)) == ""
+
+    assert plain.machine.run("docker", "images", "--quiet", copies[0])
+
+
+def test_another_version_of_a_data_store_needs_approval(plain):
+    for image in ("redis:7", "valkey/valkey:9"):
+        plain.machine.make_image(image, image)
+    run_web(plain, "redis:7")
+    good = plain.read()
+    run_web(plain, "valkey/valkey:9")
+
+    assert [undo_risks(*it) for it in plain.changes(good)] == [("data-store-version",)]

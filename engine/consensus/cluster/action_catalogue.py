@@ -7,6 +7,7 @@ states other values.
 
 from msgspec.structs import replace
 
+from engine.changes.undo_risks import DATA_STORE_VERSION
 from engine.consensus.cluster.action_guards import guarded_rejection_reason
 from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
 from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catalogue
@@ -144,6 +145,9 @@ def plan(
     """Build a plan, computing its undo, risk and blast radius from the catalogue and the manifest."""
     rules = filter(None, (rule_of(it, catalogue) for it in actions))
     reasons = {*approval_reasons, *(ALWAYS_ASKS for it in rules if it.always_asks)}
+    rolled_back = (manifest.spec(it.service) for it in actions if isinstance(it, RollBack))
+    if catalogue.fold >= 5 and any(it is not None and it.stateful for it in rolled_back):
+        reasons.add(DATA_STORE_VERSION)
     return RemediationPlan(
         actions=actions,
         undo=undo_of(actions),

@@ -3,6 +3,9 @@
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from engine.remediation.orchestrators.docker.container_data import (
+    Volumes,
+)
 from engine.remediation.orchestrators.docker.inventory import OWN_LABEL
 from engine.remediation.orchestrators.docker.pins import CONFIG_HASH_LABEL
 from engine.remediation.orchestrators.docker.spec import (
@@ -40,11 +43,18 @@ class Creation(NamedTuple):
     more_networks: dict[str, dict[str, Any]]
 
 
-def creation(old: Json, current: ContainerSpec, wanted: ContainerSpec, image: str) -> Creation:
+def creation(
+    old: Json,
+    current: ContainerSpec,
+    wanted: ContainerSpec,
+    image: str,
+    volumes: Volumes | None = None,
+) -> Creation:
     """Return the requests that create a container of ``wanted`` in place of ``old``.
 
     The new container keeps the anonymous volumes and the Compose labels of ``old``, whose
     specification is ``current``. ``image`` is a name or ID that refers to the wanted image now.
+    ``volumes`` are earlier anonymous volumes to mount again.
     """
     definition, old_host = wanted.definition, old.get("HostConfig") or {}
     host = dict(definition.host)
@@ -53,6 +63,7 @@ def creation(old: Json, current: ContainerSpec, wanted: ContainerSpec, image: st
     taken = mounts_of(definition)
     host["Mounts"] = [
         *host.get("Mounts", ()),
+        *({"Type": "volume", "Source": name, "Target": path} for path, name in (volumes or {}).items()),
         *(
             {"Type": "volume", "Source": it["Name"], "Target": it["Destination"], "ReadOnly": not it.get("RW")}
             for it in old.get("Mounts") or ()

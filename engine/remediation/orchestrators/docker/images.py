@@ -7,12 +7,15 @@ import msgspec
 
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.docker.spec import Json
+from engine.remediation.orchestrators.docker.state import ID_DIGITS
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 
 KEPT_IMAGES = 5
 """The number of images that are tagged for each service."""
 KEPT_REPOSITORY = "incident-commander.invalid/kept"
 """No registry can have this host name, so a kept image is never pulled or pushed."""
+REPLACED_REPOSITORY = "incident-commander.invalid/replaced"
+"""The images with the files of replaced containers. Only the user removes them."""
 TIMEOUT_S = 15.0
 _MISSING_IMAGE_ERRORS = ("no such image", "no such object", "image not known")
 """Docker's and Podman's error messages for a missing image."""
@@ -38,7 +41,7 @@ async def keep_image(service: str, image_id: str, now_ms: int) -> None:
     Raises:
         StateUnavailableError: Docker does not respond or rejects the tag.
     """
-    repository = f"{KEPT_REPOSITORY}/{'-'.join(re.findall('[a-z0-9]+', service.lower())) or 'x'}"
+    repository = f"{KEPT_REPOSITORY}/{_repository_name(service)}"
     listing = ("docker", "images", "--no-trunc", "--format", "{{.Tag}} {{.ID}}", repository)
     lines = sorted((await tools.tool_stdout(listing, TIMEOUT_S)).splitlines(), reverse=True)
     kept = [(tag, identity) for tag, _, identity in (it.partition(" ") for it in lines)]
@@ -53,3 +56,12 @@ async def keep_image(service: str, image_id: str, now_ms: int) -> None:
     if surplus:
         # Docker refuses to remove the last tag of an image in use. The next release tries again.
         await tools.run(("docker", "rmi", *surplus), TIMEOUT_S)
+
+
+def copy_name(container: str, container_id: str) -> str:
+    """Return the name of the image that saves the files of a replaced container."""
+    return f"{REPLACED_REPOSITORY}/{_repository_name(container)}:{container_id[:ID_DIGITS]}"
+
+
+def _repository_name(name: str) -> str:
+    return "-".join(re.findall("[a-z0-9]+", name.lower())) or "x"

@@ -12,6 +12,9 @@ from engine.changes.read.files import FileReader
 from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.docker.config_rules import BindMount, bind_mounts
+from engine.remediation.orchestrators.docker.container_data import (
+    anonymous_volumes,
+)
 from engine.remediation.orchestrators.docker.images import inspect_image, keep_image
 from engine.remediation.orchestrators.docker.mounted_files import Known, MountedFiles
 from engine.remediation.orchestrators.docker.parts import parts_of
@@ -22,7 +25,7 @@ from engine.remediation.orchestrators.docker.source_lines import (
     project_files,
     reminder,
 )
-from engine.remediation.orchestrators.docker.spec import IMAGE_NAME_LABEL, Json, spec_of
+from engine.remediation.orchestrators.docker.spec import IMAGE_NAME_LABEL, Json, name_of, spec_of
 from engine.remediation.orchestrators.docker.state import (
     PROJECT,
     DockerContainer,
@@ -128,10 +131,11 @@ class ContainerObserver(Observer):
     ) -> _Reading:
         newest, inspected = replicas[-1]
         states: list[tuple[DockerContainer, Sequence[Part]]] = []
+        volumes = {name_of(full): anonymous_volumes(full) for _, full in replicas}
         for container, full in replicas:
             if container is newest or container.alive:
                 image = await self._image(container.image)
-                states.append((container, parts_of(service, spec_of(full, image), image)))
+                states.append((container, parts_of(service, spec_of(full, image), image, volumes)))
         files = project_files(newest.labels, self._reader) if self._is_local else {}
         parts: list[Part] = []
         for index, part in enumerate(states[-1][1]):

@@ -1,20 +1,26 @@
 """Conversion between a container's specification and the parts of the change log. No I/O."""
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from engine.changes.observer import ContentFormat, Part
+from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS
 from engine.core.types import ChangeKind
+from engine.remediation.orchestrators.docker.container_data import (
+    Volumes,
+    is_data_store,
+)
 from engine.remediation.orchestrators.docker.spec import (
     COMPOSE_PREFIX,
     ContainerSpec,
     Definition,
     Json,
     labels_of,
+    mounts_of,
 )
 from engine.remediation.orchestrators.docker.state import ID_DIGITS
 
@@ -29,8 +35,13 @@ _IMAGE_KEYS = ("Cmd", "Entrypoint", "User", "WorkingDir", "ExposedPorts", "Healt
 _LAYER_DIGITS = len("sha256:") + ID_DIGITS
 
 
-def parts_of(service: str, spec: ContainerSpec, image: Json) -> tuple[Part, Part, Part]:
-    """Return a service's release, variables and definition. ``image`` is from ``docker inspect``."""
+def parts_of(
+    service: str, spec: ContainerSpec, image: Json, volumes: Mapping[str, Volumes] | None = None
+) -> tuple[Part, Part, Part]:
+    """Return a service's release, variables and definition. ``image`` is from ``docker inspect``.
+
+    ``volumes`` has the anonymous volumes of each replica, by its name.
+    """
     labels = labels_of(image)
     revision = next((labels[it] for it in _REVISION_LABELS if labels.get(it)), "")
     author = next((labels[it] for it in _AUTHOR_LABELS if labels.get(it)), image.get("Author"))
@@ -49,6 +60,7 @@ def parts_of(service: str, spec: ContainerSpec, image: Json) -> tuple[Part, Part
             version=version,
             author=author or "",
             restore={RESTORE_KEY: IMAGE, "id": spec.image_id, "name": spec.image_name},
+            fingerprints={DATA_STORE_VERSION: spec.image_id} if is_data_store(spec, image) else {},
         ),
         Part(
             service=service,
@@ -63,7 +75,12 @@ def parts_of(service: str, spec: ContainerSpec, image: Json) -> tuple[Part, Part
             kind=ChangeKind.UNIT,
             name=DEFINITION,
             content=_text(setting_lines(settings)),
-            restore={RESTORE_KEY: DEFINITION, "json": _json(definition)},
+            restore={
+                RESTORE_KEY: DEFINITION,
+                "json": _json(definition),
+                "volumes": _json(volumes or {}),
+            },
+            fingerprints={MOUNTS: _json(mounts)} if (mounts := mounts_of(definition)) else {},
         ),
     )
 
@@ -79,6 +96,12 @@ def with_parts(spec: ContainerSpec, parts: Iterable[Part]) -> ContainerSpec:
         elif saved.get(RESTORE_KEY) == DEFINITION:
             spec = replace(spec, definition=msgspec.json.decode(saved["json"], type=Definition))
     return spec
+
+
+def saved_volumes(parts: Iterable[Part]) -> Mapping[str, Volumes]:
+    """Return the anonymous volumes that each replica had with a saved definition."""
+    text = next((it.restore["volumes"] for it in parts if "volumes" in it.restore), "{}")
+    return msgspec.json.decode(text, type=dict[str, dict[str, str]])
 
 
 def setting_lines(value: Any, path: str = "") -> Iterator[str]:  # noqa: ANN401 - Any JSON value.

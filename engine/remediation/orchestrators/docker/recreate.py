@@ -8,6 +8,7 @@ import asyncio
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from types import MappingProxyType
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -17,8 +18,13 @@ from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker import api
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
+from engine.remediation.orchestrators.docker.container_data import (
+    Volumes,
+    declared_volumes,
+    written_files,
+)
 from engine.remediation.orchestrators.docker.creation import Creation, creation
-from engine.remediation.orchestrators.docker.images import inspect_image
+from engine.remediation.orchestrators.docker.images import copy_name, inspect_image
 from engine.remediation.orchestrators.docker.read import (
     containers_of,
     inspect_containers,
@@ -52,20 +58,25 @@ from engine.remediation.orchestrators.tools import ActionRefusedError
 
 SWAP_TIMEOUT_S = 60.0
 """Time to replace one container, in addition to its stop timeout."""
+COPY_TIMEOUT_S = 120.0
+"""Time to save the files that one container wrote."""
 MAX_READY_WAIT_S = 45.0
 """The total time for which old replicas keep serving while new ones start."""
 START_S = 3.0
 """The time that a container without a health check gets to start."""
 _SWARM_TASK = "com.docker.swarm.task.id"
 _SWAP = """
-old=$1 new=$2 name=$3 aside=$4 keep=$5
+old=$1 new=$2 name=$3 aside=$4 copy=$5
 if docker stop "$old" && docker rename "$old" "$aside" && docker rename "$new" "$name" && docker start "$new"; then
-  if [ -n "$keep" ]; then docker update --restart=no "$old"; else docker rm "$old"; fi
+  docker update --restart=no "$old"
+  [ -z "$copy" ] || { docker diff "$old" && docker commit "$old" "$copy" && docker rm "$old"; } || exit 3
 else
   docker rm --force "$new"; docker rename "$old" "$name"; docker start "$old"; exit 1
 fi
 """
 """One process does the whole swap, so that a crash of the actuator leaves no replica stopped."""
+_NOT_SAVED = 3
+"""The exit code of a swap that started the new container, but kept the old one for lack of a copy."""
 
 
 class Replica(NamedTuple):
@@ -74,6 +85,8 @@ class Replica(NamedTuple):
     container: DockerContainer
     inspected: Json
     spec: ContainerSpec
+    returning_volumes: Volumes = MappingProxyType({})
+    """The anonymous volumes of an earlier container, which the replacement mounts again."""
 
 
 async def replicas_of(binding: Docker | Compose) -> list[Replica]:
@@ -100,13 +113,15 @@ async def check_replaceable(replicas: Sequence[Replica], wanted: ContainerSpec) 
         ActionRefusedError: A replacement would do harm, or something that it needs is gone.
         StateUnavailableError: Docker does not respond.
     """
-    if await inspect_image(wanted.image_id) is None:
+    if (image := await inspect_image(wanted.image_id)) is None:
         raise ActionRefusedError(
             f"the image {wanted.image_name} is no longer on this machine: pull it, or deploy it again"
         )
     running = await running_containers()
-    for container, _, spec in replicas:
-        name, host = container.name.lstrip("/"), spec.definition.host
+    for replica in replicas:
+        container = replica.container
+        name, host = container.name.lstrip("/"), replica.spec.definition.host
+        await _check_volumes(replica, wanted, image)
         if _SWARM_TASK in container.labels:
             raise ActionRefusedError(f"Docker Swarm manages {name}: use docker service rollback")
         if host.get("AutoRemove"):
@@ -120,6 +135,20 @@ async def check_replaceable(replicas: Sequence[Replica], wanted: ContainerSpec) 
             raise ActionRefusedError(f"{why}: deploy the earlier version manually")
     await _check_mounts_and_networks(replicas[-1].spec, wanted)
     await _check_copied_files(replicas[-1])
+
+
+async def _check_volumes(replica: Replica, wanted: ContainerSpec, image: Json) -> None:
+    """Refuse if the replacement would start on an empty volume where data is expected."""
+    unmounted = mounts_of(replica.spec.definition).keys() - mounts_of(wanted.definition).keys()
+    missing = (unmounted & declared_volumes(image)) - replica.returning_volumes.keys()
+    for path, volume in replica.returning_volumes.items():
+        if (await tools.run(("docker", "volume", "inspect", "--", volume), 10.0)).code:
+            missing.add(path)
+    if missing:
+        raise ActionRefusedError(
+            f"{name_of(replica.inspected)} would start with an empty {min(missing)}, because its "
+            "earlier anonymous volume cannot be found: correct the mount and deploy again"
+        )
 
 
 async def _check_copied_files(replica: Replica) -> None:
@@ -161,6 +190,7 @@ async def replace_containers(
     started again and the remaining replicas stay as they are.
 
     Raises:
+        ActionRefusedError: The container that an earlier undo kept cannot be saved.
         StateUnavailableError: Docker does not respond.
     """
     named = await inspect_image(wanted.image_name)
@@ -168,16 +198,22 @@ async def replace_containers(
     image = wanted.image_name if is_named else wanted.image_id
     waiting = sorted(replicas, key=lambda it: (it.container.is_serving, it.container.name))
     deadline = time.monotonic() + MAX_READY_WAIT_S
+    for replica in waiting:
+        if PROJECT not in replica.container.labels:
+            await _retire_kept_container(name_of(replica.inspected))
     context.begin()
     while waiting:
         replica = waiting.pop(0)
         name = name_of(replica.inspected)
-        requests = creation(replica.inspected, replica.spec, wanted, image)
+        requests = creation(
+            replica.inspected, replica.spec, wanted, image, replica.returning_volumes
+        )
         # Compose uses the same form of temporary name.
         created = await create_container(f"{replica.container.id[-ID_DIGITS:]}_{name}", requests)
-        failure = created.message or await _swap(replica, created.id, context)
-        if failure:
-            return f"{name} was not replaced: {failure}"
+        if created.message:
+            return f"{name} was not replaced: {created.message}"
+        if failure := await _swap(replica, created.id, context):
+            return failure
         is_next_serving = bool(waiting) and waiting[0].container.is_serving
         if is_next_serving and not await _has_started(created.id, deadline):
             return f"the new {name} exited, so the other replicas were kept"
@@ -203,17 +239,33 @@ async def create_container(name: str, requests: Creation) -> api.ApiResponse:
 async def _swap(replica: Replica, new: str, context: ActionContext) -> str:
     """Stop a replica and start the container ``new`` under its name.
 
-    A plain container is kept, because its own files may exist nowhere else. Compose would count a
-    kept container as a replica, and itself removes the containers that it replaces.
+    The files of the old container may exist nowhere else. A plain container is therefore kept.
+    Compose would count a kept container as a replica, so its container is saved as an image.
     """
     old, name = replica.container, name_of(replica.inspected)
-    is_kept = PROJECT not in old.labels
-    aside = f"{name}{REPLACED_SUFFIX}" if is_kept else f"{old.id[:ID_DIGITS]}_{name}"
-    if is_kept:
-        await tools.run(("docker", "rm", aside), SWAP_TIMEOUT_S)
-    argv = ("sh", "-c", _SWAP, "sh", old.id, new, name, aside, "keep" if is_kept else "")
-    timeout_s = SWAP_TIMEOUT_S + max(0, old.config.stop_timeout or 0)
-    return (await tools.run(argv, timeout_s, context.begun)).why
+    copy = copy_name(name, old.id) if PROJECT in old.labels else ""
+    aside = f"{old.id[:ID_DIGITS]}_{name}" if copy else f"{name}{REPLACED_SUFFIX}"
+    argv = ("sh", "-c", _SWAP, "sh", old.id, new, name, aside, copy)
+    timeout_s = SWAP_TIMEOUT_S + COPY_TIMEOUT_S + max(0, old.config.stop_timeout or 0)
+    result = await tools.run(argv, timeout_s, context.begun)
+    if result.code == _NOT_SAVED:
+        return f"{name} was replaced, but its files could not be saved, so {aside} was kept: {result.why}"
+    if result.code:
+        return f"{name} was not replaced: {result.why}"
+    if copy and not written_files(result.output, replica.inspected):
+        await tools.run(("docker", "rmi", "--no-prune", copy), SWAP_TIMEOUT_S)
+    return ""
+
+
+async def _retire_kept_container(name: str) -> None:
+    """Save and remove the plain container that the previous undo kept, if there is one."""
+    kept = f"{name}{REPLACED_SUFFIX}"
+    found = await tools.run(("docker", "container", "inspect", "--format={{.Id}}", kept), 10.0)
+    if found.code:
+        return
+    for command in (("commit", kept, copy_name(name, found.output)), ("rm", kept)):
+        if why := (await tools.run(("docker", *command), COPY_TIMEOUT_S)).why:
+            raise ActionRefusedError(f"{kept} could not be saved and removed: {why}")
 
 
 async def _has_started(container_id: str, deadline: float) -> bool:

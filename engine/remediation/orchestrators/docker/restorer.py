@@ -9,9 +9,18 @@ from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.docker.change import restart
+from engine.remediation.orchestrators.docker.container_data import (
+    Volumes,
+    returning_volumes,
+)
 from engine.remediation.orchestrators.docker.creation import throwaway
-from engine.remediation.orchestrators.docker.images import inspect_image
-from engine.remediation.orchestrators.docker.parts import MOUNTED_FILE, RESTORE_KEY, with_parts
+from engine.remediation.orchestrators.docker.images import REPLACED_REPOSITORY, inspect_image
+from engine.remediation.orchestrators.docker.parts import (
+    MOUNTED_FILE,
+    RESTORE_KEY,
+    saved_volumes,
+    with_parts,
+)
 from engine.remediation.orchestrators.docker.recreate import (
     Replica,
     check_replaceable,
@@ -21,6 +30,7 @@ from engine.remediation.orchestrators.docker.recreate import (
 )
 from engine.remediation.orchestrators.docker.source_lines import project_files, reminder
 from engine.remediation.orchestrators.docker.spec import ContainerSpec, name_of
+from engine.remediation.orchestrators.docker.state import ID_DIGITS
 from engine.remediation.orchestrators.docker.validators import validation_command
 from engine.remediation.orchestrators.restorer import PartChange, Restorer
 from engine.remediation.orchestrators.tools import ActionRefusedError
@@ -59,7 +69,15 @@ class ContainerRestorer(Restorer):
         own = [it for it in changes if it.part.restore[RESTORE_KEY] != MOUNTED_FILE]
         names = ", ".join(name_of(it.inspected) for it in undo.outdated)
         steps.append(f"recreate {names} with the saved {' and '.join(it.part.name for it in own)}")
+        steps += (
+            f"mount the earlier volume {volume[:ID_DIGITS]} at {path}"
+            for it in undo.outdated
+            for path, volume in it.returning_volumes.items()
+        )
         if isinstance(undo.binding, Compose):
+            steps.append(
+                f"save any files outside the volumes in an image under {REPLACED_REPOSITORY}"
+            )
             labels = undo.newest.container.labels
             files = await asyncio.to_thread(project_files, labels, FileReader())
             steps += (
@@ -94,8 +112,15 @@ class ContainerRestorer(Restorer):
         if outdated:
             # The other replicas must also read the restored files again.
             outdated = replicas if has_files else outdated
+            saved = saved_volumes(it.saved for it in changes if it.saved)
+            outdated = [_with_volumes(it, wanted, saved) for it in outdated]
             await check_replaceable(outdated, wanted)
         return _Undo(binding, replicas[-1], wanted, outdated, has_files)
+
+
+def _with_volumes(replica: Replica, wanted: ContainerSpec, saved: Mapping[str, Volumes]) -> Replica:
+    own = saved.get(name_of(replica.inspected), {})
+    return replica._replace(returning_volumes=returning_volumes(replica.inspected, wanted, own))
 
 
 async def _validation(spec: ContainerSpec) -> tuple[str, ...]:

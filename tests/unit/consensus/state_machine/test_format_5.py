@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, ActionRule, ParameterRule
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.attributes import MAX_ATTRIBUTES_PER_AGENT, agreed_attribute
@@ -30,6 +31,7 @@ from tests.cluster_harness import (
     RESOLUTION,
     ClusterHarness,
     restart,
+    roll_back,
 )
 
 BLOCK = ActionRule(
@@ -140,3 +142,8 @@ def test_an_observer_closes_an_incident_only_in_older_ledgers(ledger_format, is_
     )
 
     assert harness.status().is_closed is is_closed
+
+
+def test_the_rollback_of_a_data_store_always_needs_approval():
+    assert "data store" in mandatory_approval_reason(roll_back("postgres"))
+    assert not mandatory_approval_reason(roll_back("payments"))
