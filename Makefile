@@ -68,7 +68,7 @@ test: COMPUTING_MARKS := not full
 test: LIVE := $(shell sed 's/\#.*//' tests/smoke.txt)
 test: test-tier
 
-# The full tier: every test but the soak tests of `make bench-night`. It needs root, systemd and Docker with Compose.
+# The full tier: every test but the soak tests of `make bench-night`. It needs root.
 test-full scorecard: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared/kubernetes/with_cluster.sh)))
 test-full: full-tools
 	@code=0; $(MAKE) --no-print-directory test-tier || code=$$?; \
@@ -93,12 +93,10 @@ test-fleet: $(EVERYTHING)
 	@echo "== tests with real processes"
 	@$(BIN)/python -m pytest -m "fleet and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml $(LIVE)
 
-# Without these programs the orchestrator and image tests would be skipped, and the full tier would pass without them.
+# Installs the servers and tools without which tests would be skipped.
+test-full full-tools: export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 full-tools:
-	@missing=$$(for name in docker dockerd containerd runc systemctl unshare nsenter ip $(if $(filter debian,$(BASE)),debootstrap); do \
-		command -v $$name >/dev/null || echo $$name; done; docker compose version >/dev/null 2>&1 || echo docker-compose); \
-	test "$$(id -u)" = 0 || { echo "make test-full creates namespaces and needs root. Run it with sudo." >&2; exit 1; }; \
-	test -z "$$missing" || { echo "make test-full needs programs that are not installed:" $$missing >&2; exit 1; }
+	@bash tests/full_tools.sh $(CURDIR)/build/tools $(if $(filter debian,$(BASE)),debootstrap)
 
 # The slow tests with real systemd, Docker and Compose, each in its own namespaces. They need root and those programs.
 test-orchestrators: $(EVERYTHING)
