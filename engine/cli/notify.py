@@ -167,6 +167,7 @@ def add_link_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--revoke",
         action="store_true",
+        default=argparse.SUPPRESS,
         help="invalidate all existing links of this person or mail address, and print no link",
     )
 

@@ -1,6 +1,6 @@
 """Released commands and flags parse as they did, and the current spellings mean the same.
 
-``released_command_lines.jsonl`` was recorded from the parsers of release 7098983c. It has every
+``released_command_lines.jsonl`` was recorded from the parsers of 7098983c and 38a4ac97. It has every
 command, every flag and the shortest abbreviation of every flag. Each row holds a command line, the
 values that differ from the previous row, and the names that the previous row had and this one lacks.
 """

@@ -1,4 +1,4 @@
-"""This release resumes from the snapshots of commit 7098983c and signs the same state digests."""
+"""This release resumes from the snapshots of earlier releases and signs the same state digests."""
 
 import ast
 import inspect
@@ -30,42 +30,16 @@ from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.views import timelines
 from tests.fleet.stored import unpacked
 
-ARCHIVE = Path(__file__).parents[3] / "formats" / "snapshot-7098983c.tar.xz"
+FORMATS = Path(__file__).parents[3] / "formats"
 AGENT_LEDGER = "agents/detection-1/ledger.sqlite"
 ENGINE_LEDGER = "engine/ledger.sqlite"
-ADDED_LATER = {
-    "engine.consensus.state_machine.state:CauseState",
-    "engine.consensus.state_machine.state:ConfirmedCause",
-    "engine.consensus.state_machine.state:FindingState",
-    "engine.core.types.check_findings:CauseIdentified",
-    "engine.core.types.check_findings:Finding",
-    "engine.consensus.state_machine.state:AgreedChange",
-    "engine.consensus.state_machine.state:ExecutionState",
-    "engine.core.types.changes:ChangeDeclared",
-    "engine.core.types.changes:ChangeJudged",
-    "engine.core.types.changes:ChangeObserved",
-    "engine.core.types.changes:ChangeVerdict",
-    "engine.core.types.changes:Figure",
-    "engine.core.types.operator_commands:AttemptApproved",
-    "engine.consensus.state_machine.state:Declaration",
-    "engine.consensus.state_machine.state:IncidentHandling",
-    "engine.consensus.state_machine.state:PlanRequest",
-    "engine.core.types.delegated_keys:ClientAuthorized",
-    "engine.core.types.delegated_keys:DeviceEnrolled",
-    "engine.core.types.incident_requests:PlanRequested",
-    "engine.core.types.workloads:WorkloadsChanged",
-    "engine.cluster.people:KeyIssuer",
-    "engine.council.entry_times:Timestamp",
-    "engine.vocabulary.node_joins:JoinTokenCreated",
-    "engine.vocabulary.node_joins:NodeJoined",
-    "engine.vocabulary.observations:EntryTime",
-}
-"""The stored names of the classes that commit 7098983c did not have. They are frozen too."""
+RELEASES = ("7098983c", "38a4ac97")
+newest_release = pytest.mark.parametrize("data_dir", RELEASES[-1:], indirect=True)
 
 
-@pytest.fixture
-def data_dir(tmp_path: Path) -> Path:
-    return unpacked(ARCHIVE, tmp_path)
+@pytest.fixture(params=RELEASES)
+def data_dir(request, tmp_path: Path) -> Path:
+    return unpacked(FORMATS / f"snapshot-{request.param}.tar.xz", tmp_path)
 
 
 @pytest.fixture
@@ -180,6 +154,7 @@ def named_classes() -> set[type]:
     return found
 
 
+@newest_release
 def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
     expected: dict,
 ) -> None:
@@ -187,15 +162,14 @@ def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
     renamed = {(module, old): new for module, old, new in read_rows("renamed_names.txt")}
     written = {packing._name_of(kind): kind for kind in named_classes()}
 
-    assert written.keys() - released.keys() == ADDED_LATER
+    assert written.keys() <= released.keys()
     for name, kind in written.items():
         module, _, called = name.partition(":")
         module = present_name(module) or module
         current = f"{kind.__module__}:{kind.__qualname__}"
         assert f"{module}:{renamed.get((module, called), called)}" == current
         assert (current_class_name(name), stored_class_name(current)) == (current, name)
-        if name in released:
-            assert list(packing._fields_of(kind)) == released[name], name
+        assert list(packing._fields_of(kind)) == released[name], name
 
 
 def test_the_search_for_classes_finds_all_that_real_snapshots_name(data_dir: Path) -> None:
@@ -210,3 +184,12 @@ def test_the_search_for_classes_finds_all_that_real_snapshots_name(data_dir: Pat
 
     assert names
     assert names <= {packing._name_of(kind) for kind in named_classes()}
+
+
+@newest_release
+def test_a_ledger_with_changes_and_findings_keeps_its_digests(expected, tmp_path_factory):
+    stored = unpacked(FORMATS / "format-4.tar.xz", tmp_path_factory.mktemp("format"))
+    ledger = LedgerFileReplayer(stored / "demo" / "ledger.sqlite")
+    replay = ledger.replay()
+
+    assert [digest(replay) for _ in ledger.follow(replay)] == expected["demo_state_digests"]
