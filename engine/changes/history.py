@@ -60,6 +60,7 @@ class ServiceHistory(msgspec.Struct, omit_defaults=True):
     """When each observer first returned a part of this service."""
     unrestorable: set[Digest] = set()
     """The versions of parts that an undo can neither write nor replace, such as a read-only file's."""
+    has_unfinished_undo: bool = False
 
     def add_to_all_states(self, slot: str, version: Digest) -> None:
         """Assume that a part whose earlier versions are unknown was always the same, so that an undo leaves it."""

@@ -78,6 +78,8 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether this release has migration files that the known one lacks."""
     is_undo: bool = False
     """Whether the system records Incident Commander as the author of this state."""
+    chosen_by: str = ""
+    """The ids of the users other than root who chose the part's path. A fix has only their rights."""
     fingerprints: Mapping[str, str] = {}
     """By risk id, a value that an undo cannot change without approval, such as the lockfiles' digest."""
     replacement_risks: tuple[str, ...] = ()

@@ -141,6 +141,8 @@ class ChangeRecorder:
     @asynccontextmanager
     async def reverting(self, service: str) -> AsyncGenerator[None]:
         """Record the changes to ``service`` within this context as Incident Commander's own."""
+        self._tracker.note_undo(service, is_running=True)
+        self.publish()
         self._reverting.append(service)
         try:
             try:
@@ -181,6 +183,8 @@ class ChangeRecorder:
             await self.current(service)
         except OSError as error:
             log.warning("revert_not_read", service=service, why=str(error))
+        self._tracker.note_undo(service, is_running=False)
+        self.publish()
 
     async def _read_again(self, wanted: dict[_ObserverRun, int]) -> None:
         while waiting := [it for it, count in wanted.items() if it.finished < count]:

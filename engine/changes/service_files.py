@@ -25,9 +25,14 @@ def service_files(service: str, parts: Iterable[Part]) -> ServiceFiles | None:
             certificates += references_in(part.content.decode(errors="replace")).certificates
     # A PHP file has a test too, but takes effect without a reload.
     tests = (it.restore.get("validate") for it in others if it.restore.get("activate") != "none")
+    test = next(filter(None, tests), "[]")
     return ServiceFiles(
         certificates=tuple(dict.fromkeys(certificates)),
         unloaded=tuple(it.name for it in others if not it.is_loaded),
-        validate=tuple(json.loads(next(filter(None, tests), "[]"))),
+        validate=tuple(json.loads(test)),
+        validated=tuple(it.name for it in others if it.restore.get("validate") == test),
+        chosen_by=tuple(
+            (it.name, it.chosen_by) for it in own if it.chosen_by and it.name in certificates
+        ),
         revision=hash(frozenset((it.name, it.content, it.is_loaded) for it in own)),
     )

@@ -1,5 +1,6 @@
 """Compares the observers' readings with the known parts, and turns differences into changes. No I/O."""
 
+import hashlib
 import hmac
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -138,6 +139,12 @@ class ChangeTracker:
         if differences := [it for it in held if not self._rates[it.key].is_volatile]:
             self._record(self.histories[service], differences, now_ms, is_ours=False)
 
+    def note_undo(self, service: str, *, is_running: bool) -> None:
+        """Store whether an undo runs, so that its changes are recognised after an interruption."""
+        if service in self.histories:
+            self.histories[service].has_unfinished_undo = is_running
+            self.output.services.add(service)
+
     def note_restart(self, service: str) -> None:
         """Treat the recent differences of ``service`` as a deployment, which the rate limit does not delay."""
         for key, rate in self._rates.items():
@@ -198,7 +205,10 @@ class ChangeTracker:
         """Check whether the schema of ``service`` or of one of its databases changed between two states."""
         history = self.histories.get(service)
         migrated = [it for it in self.histories.values() if it.migrations_ms]
-        used = _data_sources(service, services, [it.service for it in migrated])
+        # An application with a SQLite file is no database server that others may use.
+        embedded = f"{ChangeKind.SCHEMA} /"
+        servers = [it for it in migrated if not any(slot.startswith(embedded) for slot in it.parts)]
+        used = _data_sources(service, services, [it.service for it in servers])
         times = [at_ms for it in migrated if it.service in used for at_ms in it.migrations_ms]
         return history is None or history.is_separated_by(times, first, second)
 
@@ -358,6 +368,8 @@ class ChangeTracker:
             parts = {slot: it for slot, it in history.parts.items() if slot in slots}
             state = history.find_state(parts) or self._digest("state", before, parts, now_ms)
             is_return = state in history.states
+            is_ours |= is_return and history.has_unfinished_undo
+            history.has_unfinished_undo &= is_ours
             history.enter(state, parts, min(times.values()))
         is_restorable = history.can_restore(before, self._created(history.service))
         differences.sort(key=lambda it: (it.key not in restorable, _KIND_ORDER[it.key[1]], it.key))
@@ -474,8 +486,16 @@ class ChangeTracker:
 def _is_same(old: Part | None, new: Part | None) -> bool:
     if old is None or new is None:
         return old is new
+    if old.changed_ms == new.changed_ms and (_is_digest_of(old, new) or _is_digest_of(new, old)):
+        return True  # The file is untouched, and only the permission to copy it differs.
     access = {file_access(old), file_access(new)} - {""}
     return old.content == new.content and len(access) < 2
+
+
+def _is_digest_of(withheld: Part, copied: Part) -> bool:
+    return withheld.content.startswith(b"sha256 ") and (
+        withheld.content[7:-1] == hashlib.sha256(copied.content).hexdigest().encode()
+    )
 
 
 def _data_sources(

@@ -10,8 +10,8 @@ CONTAINER_FILES = "container-files"
 DATA_STORE_VERSION = "data-store-version"
 LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
-SQLITE_SCHEMA = "sqlite-schema"
 SUBMODULES = "submodules"
+UNTESTED_CONFIGURATION = "untested-configuration"
 WEAKER_PROTECTION = "weaker-protection"
 
 
@@ -41,13 +41,13 @@ _WORDING = {
         "the undo changes which volumes or directories are mounted",
         "The service may no longer see the data that it has written since the change.",
     ),
-    SQLITE_SCHEMA: _Wording(
-        "the schema of a SQLite database changed too and is not reverted",
-        "The earlier version may not work with it.",
-    ),
     SUBMODULES: _Wording(
         "the undo changes a git submodule",
         "Its files are reset too, but nothing that was built or installed from them.",
+    ),
+    UNTESTED_CONFIGURATION: _Wording(
+        "the restored configuration cannot be tested first",
+        "The test would run as root, but another user can change the server's program or files.",
     ),
     WEAKER_PROTECTION: _Wording(
         "the undo removes a protection that the change added",
@@ -88,12 +88,15 @@ def risk_warning(risk: str) -> str:
 
 
 def _widens_access(current: Part, saved: Part) -> bool:
-    """Check whether the saved mode, owner or group of a file admits a user who is now locked out."""
+    """Check whether the saved mode, ACL, owner or group of a file admits a user who is now locked out."""
     now, then = current.restore, saved.restore
     if "mode" not in now or "mode" not in then:
         return False
     mode, saved_mode = int(now["mode"], 8), int(then["mode"], 8)
     if saved_mode & ~mode & 0o066:
+        return True
+    had_acl, has_acl = ("posix_acl_access" in it.get("attributes", "") for it in (then, now))
+    if had_acl and not has_acl:
         return True
     owners = ("uid", "gid") if saved_mode & 0o060 else ("uid",)
     return not mode & 0o004 and any(then.get(it) not in {now.get(it), "0"} for it in owners)

@@ -52,6 +52,10 @@ class ServiceFiles(msgspec.Struct, frozen=True, kw_only=True):
     """The command that tests the configuration of a service on the host."""
     revision: int = 0
     """A number that differs after a file has changed or was loaded."""
+    validated: tuple[str, ...] = ()
+    """The files that ``validate`` reads."""
+    chosen_by: tuple[tuple[str, str], ...] = ()
+    """The certificates whose path a user other than root chose, each with that user's ids."""
 
 
 class CheckContext(msgspec.Struct, frozen=True, kw_only=True):

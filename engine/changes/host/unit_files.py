@@ -61,10 +61,11 @@ def parse_unit(unit: str, texts: Iterable[str], home: str) -> Launch:
             values.pop(key, None)
     assignments = (it for line in values.get("Environment", ()) for it in split_words(line))
     directory = values.get("WorkingDirectory", [""])[-1].lstrip("-")
+    is_dynamic = values.get("DynamicUser", [""])[-1].lower() in ("1", "yes", "true", "on")
     return Launch(
         commands=tuple(split_words(it.lstrip("@-:+!")) for it in values.get("ExecStart", ())),
         directory=directory if directory.startswith("/") else "",
-        user=values.get("User", [""])[-1],
+        user=values.get("User", [""])[-1] or (unit.removesuffix(".service") if is_dynamic else ""),
         variables={key: value for key, _, value in (it.partition("=") for it in assignments)},
         variable_files=tuple(it.lstrip("-") for it in values.get("EnvironmentFile", ())),
         can_reload="ExecReload" in values or values.get("Type", [""])[-1] == "notify-reload",

@@ -7,11 +7,21 @@ import os
 import pwd
 import stat
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
 
+from engine.changes.access.as_user import is_other, may_change, may_read
+from engine.changes.access.attributes import read_attributes
+from engine.changes.access.users import (
+    User,
+    controller_of,
+    format_users,
+    steps_to,
+    user_with_id,
+    writer_of,
+)
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.core.types import ChangeKind
 
@@ -19,6 +29,7 @@ MAX_CACHED_BYTES = 32 << 20
 """The cache drops its oldest files above this size. Each file counts as at least 1 KiB."""
 MAX_HASHED_BYTES = 512 << 20
 """Only this much of a file is hashed, which takes about a second."""
+MAX_CACHED_ANSWERS = 8_192
 TIMESTAMP_STEP_NS = 50_000_000
 """A file that is younger than this can change again without getting a new timestamp."""
 _KEY_SUFFIXES = (".key", ".p12", ".pfx", ".jks", ".keytab", ".secret")
@@ -41,6 +52,9 @@ class FileContent(msgspec.Struct, frozen=True, kw_only=True):
     gid: int
     changed_ms: int
     """The inode's change time. Unlike the modification time, ``mv`` and ``cp -p`` do not preserve it."""
+    inode: int = 0
+    attributes: dict[str, str] = {}
+    """The extended attributes, in hexadecimal."""
 
     @property
     def text(self) -> str:
@@ -72,6 +86,7 @@ class FileReader:
     def __init__(self) -> None:
         self._cache: dict[str, tuple[FileSignature, FileContent]] = {}
         self._cached_bytes = 0
+        self._answers: dict[object, bool] = {}
 
     def read(self, path: str) -> FileContent:
         """Return a file's content, following symbolic links.
@@ -105,21 +120,27 @@ class FileReader:
         validate: Sequence[str] = (),
         activate: str = "",
         named_by: int = 0,
+        chosen_by: User | None = None,
+        observed: User | None = None,
     ) -> Part:
         """Return a file as a part that is named by ``path``. Keys and binary files are never shown.
 
-        ``named_by`` is the user who chose the path, such as the owner of the file that includes it.
-        A file that this user or the owner of a link in the path cannot read is neither shown nor
-        restored, so that no user can make root publish or overwrite another user's file.
+        ``chosen_by`` (or the id ``named_by``) is the user who chose the path, such as the owner of
+        the file that includes it. The file is shown only if that user and the owners of the links in
+        the path can read it, and restored only if they can change it. ``observed`` runs the service.
 
         Raises:
             OSError: The file is missing or not readable, or is not a regular file.
         """
         file = self.read(path)
         is_link = file.real_path != path and Path(path).is_symlink()
-        users = {named_by, *(_link_owners(path) if file.real_path != path else ())}
-        is_allowed = all(file.is_readable_by(it) for it in users)
+        uids = {named_by, *(_link_owners(path) if file.real_path != path else ())}
+        named = (chosen_by, *(user_with_id(it, observed) for it in sorted(uids - {0})))
+        users = [it for it in named if it and it.uid]
+        is_allowed = all(self.can_read(it, file) for it in users)
         restore = {"file": file.real_path, **ownership_of(file)}
+        if file.attributes:
+            restore["attributes"] = json.dumps(file.attributes)
         if validate:
             restore["validate"] = json.dumps(list(validate))
         if activate:
@@ -136,9 +157,36 @@ class FileReader:
             format=_format_of(path, kind, file) if is_allowed else ContentFormat.SECRET,
             author=user_name(file.uid),
             changed_ms=changed_ms,
+            chosen_by=format_users(*users),
             restore=restore if file.is_complete and is_allowed else {},
-            is_read_only=not file.may_be_restored(),
+            is_read_only=not (
+                file.may_be_restored() and self.can_restore(file.real_path, users, observed)
+            ),
         )
+
+    def can_read(self, user: User | None, file: FileContent) -> bool:
+        """Check whether ``user`` can read a file. None stands for this process."""
+        if user is None:
+            return True
+        if not is_other(user):
+            return user.uid == os.geteuid() or file.is_readable_by(user.uid)
+        return self._ask(may_read, user, file.real_path, file.inode)
+
+    def can_restore(self, real_path: str, choosers: Sequence[User], observed: User | None) -> bool:
+        """Check whether the users who chose a path or control its directory can change it themselves."""
+        directory = Path(real_path).parent
+        above = None if writer_of(directory) else controller_of([directory], observed)
+        users = (it for it in (*choosers, above) if it and is_other(it))
+        return all(self._ask(may_change, it, real_path) for it in users)
+
+    def _ask(self, question: Callable[..., bool], user: User, path: str, *more: int) -> bool:
+        """Ask the kernel in a child process, but only after the permissions on the way have changed."""
+        key = (question, user, path, more, *map(_permissions, (Path(path), *Path(path).parents)))
+        if key not in self._answers:
+            if len(self._answers) >= MAX_CACHED_ANSWERS:
+                self._answers.clear()
+            self._answers[key] = question(user, path, *more)
+        return self._answers[key]
 
     def _remember(self, path: str, signature: FileSignature, content: FileContent) -> None:
         self._forget(path)
@@ -197,18 +245,20 @@ def _read_handle(handle: str, real_path: str, status: os.stat_result) -> FileCon
         uid=status.st_uid,
         gid=status.st_gid,
         changed_ms=status.st_ctime_ns // 1_000_000,
+        inode=status.st_ino,
+        attributes=read_attributes(handle),
     )
 
 
-def _link_owners(path: str, depth: int = 8) -> set[int]:
+def _link_owners(path: str) -> set[int]:
     """Return the owners of the symbolic links through which ``path`` leads."""
-    owners: set[int] = set()
-    for step in (Path(path), *Path(path).parents):
-        if step.is_symlink():
-            owners.add(step.lstat().st_uid)
-            if depth:
-                owners |= _link_owners(str(step.parent / step.readlink()), depth - 1)
-    return owners
+    return {it.lstat().st_uid for it in steps_to(Path(path)) if it.is_symlink()}
+
+
+def _permissions(path: Path) -> tuple[object, ...]:
+    status = path.lstat()
+    attributes = () if stat.S_ISLNK(status.st_mode) else read_attributes(str(path)).items()
+    return (status.st_mode, status.st_uid, status.st_gid, *attributes)
 
 
 def _format_of(path: str, kind: ChangeKind, file: FileContent) -> ContentFormat:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.changes.access.users import parse_user
 from engine.changes.read.files import FileReader
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.fix_readings import CertificateSource
@@ -105,7 +106,9 @@ class ReloadServiceHandler(ActionHandler[ReloadService]):
         remedy, reload = await self._plan(action)
         if remedy.fix.source is CertificateSource.EARLIER:
             # The configuration is tested once the file is in place.
-            return _put_back(action.service, remedy).dry_run(), f"reload {action.service}"
+            return _put_back(
+                action.service, remedy, reload.files
+            ).dry_run(), f"reload {action.service}"
         await reload.check()
         return (f"reload {action.service}",)
 
@@ -115,7 +118,7 @@ class ReloadServiceHandler(ActionHandler[ReloadService]):
         remedy, reload = await self._plan(action)
         with ExitStack() as reversal:
             if remedy.fix.source is CertificateSource.EARLIER:
-                restore = _put_back(action.service, remedy)
+                restore = _put_back(action.service, remedy, reload.files)
                 context.begin()
                 reversal.callback(restore.reverse)
                 restore.apply(directory_for_copies(access.directory / "replaced", context.order))
@@ -222,9 +225,10 @@ def _reloads(action: ReloadService) -> str:
     return f"reload {action.service}"
 
 
-def _put_back(service: str, remedy: Replacement) -> FileRestore:
+def _put_back(service: str, remedy: Replacement, files: ServiceFiles) -> FileRestore:
     """Return the restoration of the earlier chain, with the owner and the mode of the current file."""
-    current = FileReader().part(service, ChangeKind.CERTIFICATE, remedy.path)
+    user = parse_user(dict(files.chosen_by).get(remedy.path, ""))
+    current = FileReader().part(service, ChangeKind.CERTIFICATE, remedy.path, chosen_by=user)
     if not current.restore:
         raise ActionRefusedError(f"{remedy.path} cannot be replaced safely")
     content = "".join(it.pem for it in remedy.earlier).encode()

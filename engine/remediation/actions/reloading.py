@@ -1,10 +1,12 @@
 """Reloads a service without a restart, after the service's own test of its configuration."""
 
+import asyncio
 import os
 import signal
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.changes.access.users import process_user
 from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.datastores.read.processes import proc_text, process_tree
@@ -15,6 +17,7 @@ from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
+from engine.remediation.restore.validation import passes_test
 
 TIMEOUT_S = 60.0
 
@@ -32,7 +35,7 @@ class Reload:
     def __init__(self, binding: LocalBinding, target: ServiceTarget, files: ServiceFiles) -> None:
         self._unit = binding if isinstance(binding, Systemd) else None
         self._target = target
-        self._files = files
+        self.files = files
 
     async def check(self) -> None:
         """Check that the service can reload, and that a reload would activate only its certificate.
@@ -41,9 +44,9 @@ class Reload:
             ActionRefusedError: The service must not or cannot be reloaded.
         """
         name = self._target.name
-        if self._files.unloaded:
+        if self.files.unloaded:
             raise ActionRefusedError(
-                f"a reload would activate the edit of {self._files.unloaded[0]}. Finish or revert it"
+                f"a reload would activate the edit of {self.files.unloaded[0]}. Finish or revert it"
             )
         if self._unit is None:
             self._signalled()
@@ -52,8 +55,7 @@ class Reload:
             if (await tools.tool_stdout(query)).strip() != "CanReload=yes":
                 raise ActionRefusedError(f"the unit of {name} cannot reload. Restart it yourself")
         for command in self._tests():
-            # The test's message may quote a secret from a file, so it stays out of the ledger.
-            if (await tools.run(command, TIMEOUT_S)).code:
+            if not await self._passes(command):
                 raise ActionRefusedError(f"the configuration of {name} fails the server's own test")
 
     async def apply(self, context: ActionContext) -> str:
@@ -64,6 +66,16 @@ class Reload:
         for it in self._signalled():
             os.kill(it.pid, signal.Signals[RELOAD_SIGNALS[it.server.name]])
         return ""
+
+    async def _passes(self, command: tuple[str, ...]) -> bool:
+        """Run a test as the server's user. Its message may quote a secret, and is discarded."""
+        if self._target.containers:
+            return not (await tools.run(command, TIMEOUT_S)).code
+        pids = [it.pid for it in map(_server_process, self._target.pids) if it]
+        user = next(filter(None, map(process_user, pids or self._target.pids)), None)
+        if user is None:
+            raise ActionRefusedError(f"{self._target.name} is not running")
+        return await asyncio.to_thread(passes_test, command, user, self.files.validated, TIMEOUT_S)
 
     def _signalled(self) -> list[_ServerProcess]:
         """Return the main server process of each replica."""
@@ -76,11 +88,11 @@ class Reload:
 
     def _tests(self) -> list[tuple[str, ...]]:
         if not self._target.containers:
-            if self._unit is None and not self._files.validate:
+            if self._unit is None and not self.files.validate:
                 raise ActionRefusedError(
                     f"the configuration of {self._target.name} cannot be tested"
                 )
-            return [self._files.validate] if self._files.validate else []
+            return [self.files.validate] if self.files.validate else []
         return [
             ("docker", "exec", container, it.program, *it.server.check, *_path_options(it))
             for container, it in zip(self._target.containers, self._signalled(), strict=True)

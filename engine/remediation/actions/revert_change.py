@@ -1,10 +1,11 @@
 """The handler of ``RevertChange``, which returns a service to a saved state."""
 
 import asyncio
-import json
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack
+import shutil
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
+from typing import TypeVar
 
 import structlog
 
@@ -13,9 +14,9 @@ from engine.changes.restored_secrets import restored_secrets
 from engine.changes.saved_states import SavedStates
 from engine.changes.undo_risks import WEAKER_PROTECTION, merged_risks, risk_reason, undo_risks
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.clock import SystemClock
 from engine.core.types import Digest, RevertChange
-from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators import tools
+from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.restorer import PartChange, Restorer
@@ -24,22 +25,35 @@ from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore.activation import activate, is_reload_enough
 from engine.remediation.restore.checkouts import CheckoutRestore
-from engine.remediation.restore.differences import parts_to_restore, unrestored_names
+from engine.remediation.restore.differences import is_same, parts_to_restore, unrestored_names
 from engine.remediation.restore.files import (
     FileRestore,
     LinkRestore,
+    PathRestore,
     directory_for_copies,
     section_change,
 )
+from engine.remediation.restore.journal import (
+    Phase,
+    UndoJournal,
+    apply_steps,
+    read_journal,
+    reverse_steps,
+)
+from engine.remediation.restore.plan import UndoPlan
 from engine.remediation.restore.programs import ProgramRestore
+from engine.remediation.restore.validation import validate
 
 VALIDATION_TIMEOUT_S = 60.0
+MAX_RESTART_DELAY_MS = 3_600_000
+"""An undo that is resumed later than this restarts nothing, because people will have taken over."""
+_Result = TypeVar("_Result")
 _HOST_KEYS = ("file", "section_file", "link", "checkout", "program")
 
 log = structlog.get_logger()
 
 
-class RevertChangeHandler(ActionHandler[RevertChange]):
+class RevertChangeHandler(ResumableHandler[RevertChange]):
     """Restores the parts that differ, validates the files, and then restarts or reloads once."""
 
     timeout_s = 600.0
@@ -69,8 +83,7 @@ class RevertChangeHandler(ActionHandler[RevertChange]):
     async def dry_run(self, action: RevertChange) -> tuple[str, ...]:
         """Check that nothing has changed since the plan was made, and list the steps of the undo."""
         changes, status = await self._changes(action), await self._status(action)
-        steps = [it.dry_run() for it in _paths(changes)]
-        steps += [await it.dry_run() for it in _checkouts(changes)]
+        steps = await asyncio.to_thread(_plan, changes, UndoPlan())
         delegated = self._delegated(changes)
         for restorer, own in delegated:
             steps += await restorer.dry_run(action.service, own)
@@ -81,26 +94,130 @@ class RevertChangeHandler(ActionHandler[RevertChange]):
         return tuple(steps)
 
     async def apply(self, action: RevertChange, context: ActionContext) -> str:
-        """Restore the saved state. If that is refused halfway, put back what was already restored."""
+        """Restore the saved state. If that fails halfway, put back what was already restored."""
         async with self._one_undo:
-            return await self._restore(action, context)
+            changes = await self._changes(action)
+            copies = directory_for_copies(self._copies_dir, context.order)
+            try:
+                await _to_end(_plan, changes, plan := UndoPlan(copies))
+            except (ActionRefusedError, OSError):
+                shutil.rmtree(copies, ignore_errors=True)
+                raise
+            instance = (await self._status(action)).generation
+            journal = UndoJournal(
+                str(copies), plan.steps, SystemClock().unix_ms(), instance=instance
+            )
+            journal.enter(Phase.RESTORING)
+            async with self._states.reverting(action.service):
+                context.begin()
+                return await self._continue(action, changes, journal, context)
 
-    async def _restore(self, action: RevertChange, context: ActionContext) -> str:
-        changes, status = await self._changes(action), await self._status(action)
-        delegated = self._delegated(changes)
-        async with self._states.reverting(action.service), AsyncExitStack() as reversal:
-            context.begin()
-            await self._restore_on_host(changes, context, reversal)
-            await _validate(changes)
-            failure = ""
-            for restorer, own in delegated:
-                failure = failure or await restorer.restore(action.service, own, context)
-            if not delegated:
-                binding = self._bindings[action.service]
-                failure = await activate(binding, status, [it.part for it in changes], context)
-            reversal.pop_all()
+    async def resume(self, action: RevertChange, context: ActionContext) -> str:
+        """Finish or reverse an interrupted undo, according to its journal and the present state."""
+        async with self._one_undo:
+            journal = read_journal(self._copies_dir / context.order)
+            if journal is None or action.service not in self._bindings:
+                return "the undo was interrupted and has no journal, so it may be partly applied"
+            if journal.phase is Phase.ACTIVATED:
+                return ""
+            try:
+                await _to_end(journal.prepare_recovery)
+                changes = await self._remaining_changes(action, journal)
+            except ActionRefusedError as error:
+                return f"the undo was interrupted and may be partly applied: {error}"
+            async with self._states.reverting(action.service):
+                if journal.phase is Phase.REVERSING:
+                    return await self._reverse(action, changes, journal, context)
+                return await self._continue(action, changes, journal, context)
+
+    async def _remaining_changes(
+        self, action: RevertChange, journal: UndoJournal
+    ) -> list[PartChange]:
+        """Return an interrupted undo's parts. While files are half written, only the steps can check them."""
+        expected, restored = (self._parts(action, it) for it in (action.expected, action.restored))
+        if journal.phase is Phase.ACTIVATING:
+            live = self._parts(action, await self._states.current(action.service))
+            pending = parts_to_restore(live, expected, restored)
+            self._require_declared_risks(action, [it for it in pending if not is_same(*it)])
+        return parts_to_restore(expected, expected, restored)
+
+    async def _continue(
+        self,
+        action: RevertChange,
+        changes: Sequence[PartChange],
+        journal: UndoJournal,
+        context: ActionContext,
+    ) -> str:
+        may_be_active = journal.phase is Phase.ACTIVATING
+        try:
+            if not may_be_active:
+                parts = (
+                    *self._parts(action, action.expected),
+                    *self._parts(action, action.restored),
+                )
+                await _to_end(apply_steps, journal.steps)
+                await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S)
+                journal.enter(Phase.ACTIVATING)
+            failure = await self._activate(action, changes, journal, context)
+        except ActionRefusedError as error:
+            if may_be_active:
+                return f"the undo was interrupted and is partly applied: {error}"
+            journal.failure = str(error)
+            return await self._reverse(action, changes, journal, context)
+        except StateUnavailableError as error:
+            failure = str(error)
         self._replaced[action.service] = (action.change, action.expected)
+        journal.discard_staged()
+        if not failure:
+            with suppress(OSError):
+                journal.enter(Phase.ACTIVATED)
+        elif journal.steps:
+            return f"the earlier files are restored, but the service may not use them: {failure}"
         return failure
+
+    async def _activate(
+        self,
+        action: RevertChange,
+        changes: Sequence[PartChange],
+        journal: UndoJournal,
+        context: ActionContext,
+    ) -> str:
+        if SystemClock().unix_ms() - journal.started_ms > MAX_RESTART_DELAY_MS:
+            return "the undo was interrupted over an hour ago, so restart the service yourself"
+        failure, delegated = "", self._delegated(changes)
+        for restorer, own in delegated:
+            failure = failure or await restorer.restore(action.service, own, context)
+        if delegated:
+            return failure
+        binding, status = self._bindings[action.service], await self._status(action)
+        context = context._replace(runs=self._reader.runs_of(action.service))
+        return await activate(binding, status, [it.part for it in changes], context)
+
+    async def _reverse(
+        self,
+        action: RevertChange,
+        changes: Sequence[PartChange],
+        journal: UndoJournal,
+        context: ActionContext,
+    ) -> str:
+        """Put back the replaced files. Return what is left of the undo, or raise its refusal if nothing is."""
+        with suppress(OSError):  # A full disk must not prevent the reversal.
+            journal.enter(Phase.REVERSING)
+        if failed := await _to_end(reverse_steps, journal.steps):
+            others = f" and {len(failed) - 1} more" if failed[1:] else ""
+            return f"the undo was reversed except for {failed[0]}{others}: {journal.failure}"
+        status = await self._reader.look(action.service)
+        if journal.steps and status and status.alive and status.generation != journal.instance:
+            # The service has started in between, and may have loaded files of both states.
+            files = [it for it in changes if not it.part.restore.keys().isdisjoint(_HOST_KEYS)]
+            try:
+                failure = await self._activate(action, files, journal, context)
+            except ActionRefusedError as error:
+                failure = str(error)
+            if failure:
+                return f"the undo was reversed, but the service still needs a restart: {failure}"
+        journal.discard_staged()
+        raise ActionRefusedError(journal.failure)
 
     async def verify(self, action: RevertChange) -> str:
         """Check that the service runs and that the restored parts have their saved state."""
@@ -109,20 +226,6 @@ class RevertChangeHandler(ActionHandler[RevertChange]):
         if names := unrestored_names(live, expected, restored):
             return f"{names[0]} does not have its saved state"
         return "" if (await self._status(action)).alive else "the service did not start"
-
-    async def _restore_on_host(
-        self, changes: Sequence[PartChange], context: ActionContext, reversal: AsyncExitStack
-    ) -> None:
-        try:
-            copies = directory_for_copies(self._copies_dir, context.order)
-            for checkout in _checkouts(changes):
-                await checkout.apply()
-                reversal.push_async_callback(checkout.reverse)
-            for path in _paths(changes):
-                reversal.callback(path.reverse)
-                path.apply(copies)
-        except OSError as error:
-            raise ActionRefusedError(f"a file cannot be restored: {error}") from None
 
     async def _changes(self, action: RevertChange) -> list[PartChange]:
         if action.service not in self._bindings:
@@ -188,34 +291,23 @@ def _having(key: str, changes: Sequence[PartChange]) -> list[PartChange]:
     return [it for it in changes if key in it.part.restore]
 
 
-def _paths(changes: Sequence[PartChange]) -> Iterator[FileRestore | LinkRestore | ProgramRestore]:
-    """Yield the links first, because the path of a file may lead through one."""
-    yield from map(LinkRestore, _having("link", changes))
-    yield from map(ProgramRestore, _having("program", changes))
-    yield from map(FileRestore, _having("file", changes))
-    yield from map(FileRestore, map(section_change, _having("section_file", changes)))
+def _plan(changes: Sequence[PartChange], plan: UndoPlan) -> list[str]:
+    """Plan the releases first, because the path of a file may lead through one."""
+    restores: list[CheckoutRestore | PathRestore] = [
+        *map(CheckoutRestore, _having("checkout", changes)),
+        *map(LinkRestore, _having("link", changes)),
+        *map(ProgramRestore, _having("program", changes)),
+        *map(FileRestore, _having("file", changes)),
+        *map(FileRestore, map(section_change, _having("section_file", changes))),
+    ]
+    return [it.plan(plan) for it in restores]
 
 
-def _checkouts(changes: Sequence[PartChange]) -> list[CheckoutRestore]:
-    return [CheckoutRestore(it) for it in _having("checkout", changes)]
-
-
-async def _validate(changes: Sequence[PartChange]) -> None:
-    """Run the service's own check of the restored files.
-
-    Raises:
-        ActionRefusedError: The check rejects the files or cannot run.
-    """
-    # The current part's command matches the installed program and the current container.
-    parts = [it.current or it.part for it in changes]
-    commands = {it.restore["validate"]: it.name for it in parts if "validate" in it.restore}
-    for command, name in commands.items():
-        try:
-            result = await tools.run(json.loads(command), VALIDATION_TIMEOUT_S)
-        except StateUnavailableError as error:
-            raise ActionRefusedError(f"the saved {name} cannot be validated: {error}") from None
-        if result.code:
-            # The tool's message may quote a secret from the file, so it stays out of the ledger.
-            log.warning("validation_failed", file=name, exit_code=result.code)
-            tool = " ".join(json.loads(command)[:2])
-            raise ActionRefusedError(f"{tool} rejects the saved {name}, so the current one stays")
+async def _to_end(function: Callable[..., _Result], *arguments: object) -> _Result:
+    """Call a function in a thread. A cancellation waits for it, so that no two write at once."""
+    call = asyncio.ensure_future(asyncio.to_thread(function, *arguments))
+    try:
+        return await asyncio.shield(call)
+    except asyncio.CancelledError:
+        await asyncio.gather(call, return_exceptions=True)
+        raise

@@ -2,6 +2,7 @@
 
 import asyncio
 import sqlite3
+from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import MAX_TEXT, GuardedAction, OutcomeKind
 from engine.remediation.actions.handler import ActionHandler
+from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.orchestrators import user_commands
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
@@ -67,7 +69,7 @@ class GuardedExecutor:
         return report
 
     async def observe(self, key: ActionKey, action: GuardedAction) -> ExecutorReport:
-        """Return the recorded outcome of an action, or verify one that a crash interrupted."""
+        """Return the recorded outcome of an action, or resume or verify one that a crash interrupted."""
         record, handler = self._store.mark(key), self._handlers.get(type(action))
         if record is None:
             return ExecutorReport(OutcomeKind.NOT_DONE)
@@ -78,27 +80,38 @@ class GuardedExecutor:
             await user_commands.wait_for_orphaned_command(
                 action.service, record.pid, record.start, handler.timeout_s
             )
-            if handler.shows_effect and not await _verified(handler, action):
+            if isinstance(handler, ResumableHandler):
+                with self._attributed(handler, action):
+                    report = await self._apply(key, handler, action, handler.resume)
+            elif handler.shows_effect and not await _verified(handler, action):
                 report = ExecutorReport(OutcomeKind.DONE)
         self._finish(key, report)
         return report
 
     async def _apply(
-        self, key: ActionKey, handler: ActionHandler[Any], action: GuardedAction
+        self,
+        key: ActionKey,
+        handler: ActionHandler[Any],
+        action: GuardedAction,
+        resume: Callable[[GuardedAction, ActionContext], Awaitable[str]] | None = None,
     ) -> ExecutorReport:
         try:
             async with asyncio.timeout(handler.timeout_s):
-                failure = await handler.apply(action, self._context(key, action))
+                failure = await (resume or handler.apply)(action, self._context(key, action))
         except ActionRefusedError as error:
             return _not_done(str(error))
         except _FAILURES as error:
             failure = _describe(error)
+            if resume is not None:
+                failure = f"the action was interrupted and may be partly applied: {failure}"
+            elif isinstance(handler, ResumableHandler) and self._store.mark(key) is not None:
+                return await self.observe(key, action)
         if failure and self._store.mark(key) is None:
             return _not_done(failure)
         failure = failure or await _verified(handler, action)
         if failure:
             log.warning("change_failed", service=action.service, why=failure)
-            return ExecutorReport(OutcomeKind.UNKNOWN, None, failure[:MAX_TEXT])
+            return ExecutorReport(OutcomeKind.UNKNOWN, None, _ledger_text(failure))
         status = await self._reader.look(action.service) if handler.replaces_process else None
         return ExecutorReport(OutcomeKind.DONE, status.generation if status else None)
 
@@ -145,7 +158,12 @@ async def _verified(handler: ActionHandler[Any], action: GuardedAction) -> str:
 
 
 def _not_done(reason: str) -> ExecutorReport:
-    return ExecutorReport(OutcomeKind.NOT_DONE, None, reason[:MAX_TEXT])
+    return ExecutorReport(OutcomeKind.NOT_DONE, None, _ledger_text(reason))
+
+
+def _ledger_text(reason: str) -> str:
+    """Make a reason fit for the ledger. The name of a file in it may have any bytes."""
+    return "".join(it if it.isprintable() else "?" for it in reason[:MAX_TEXT])
 
 
 def _describe(error: BaseException) -> str:

@@ -1,117 +1,124 @@
 """Restores configuration files and release links, without overwriting an edit that it did not expect."""
 
-import errno
+import hashlib
+import json
 import os
-import secrets
 import shutil
-import stat
-from collections.abc import Generator
-from contextlib import ExitStack, contextmanager, suppress
+from abc import ABC, abstractmethod
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.observer import MAX_CONTENT_BYTES, Part
+from engine.changes.access.as_user import is_other, may_change
+from engine.changes.access.attributes import CAPABILITIES, SELINUX_LABEL
+from engine.changes.access.users import controller_of, parse_user, parse_users
+from engine.changes.observer import Part
+from engine.changes.read.files import user_name
 from engine.changes.supervisor_files import replace_section
-from engine.core.io.files import repoint_link
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.remediation.restore.entries import edited_error, read_start
+from engine.remediation.restore.journal import apply_steps, reverse_steps
+from engine.remediation.restore.plan import UndoPlan
+from engine.remediation.restore.steps import MISSING, Entry, EntryKind, PathStep, Step
 
 MAX_KEPT_UNDOS = 64
 """The replaced files of this many undos are kept."""
 
 
-class FileRestore:
-    """The restoration of one file, which can be reversed if the file fails its validation."""
+class PathRestore(ABC):
+    """The restoration of one part. It joins the plan of an undo, or runs by itself without a journal."""
 
-    def __init__(self, change: PartChange) -> None:
-        self._current, self._saved = change
-        self._restore = change.part.restore
-        is_new = self._saved is None
-        self._path = Path(self._restore["created" if is_new else "file"])
-        self._is_released = "real_path" in self._restore
-        """Whether the path leads through a release link, which may be restored first."""
-        self._reversal = ExitStack()
+    _steps: Sequence[Step] = ()
+
+    @abstractmethod
+    def plan(self, plan: UndoPlan) -> str:
+        """Add the steps to ``plan``, and say what they do.
+
+        Raises:
+            ActionRefusedError: The part cannot be restored safely.
+        """
 
     def dry_run(self) -> str:
-        """Check that the file can be restored, and say what would happen."""
-        if self._saved is not None and not self._path.parent.is_dir() and not self._is_released:
-            raise ActionRefusedError(f"{self._path.parent} no longer exists: create it again")
-        may_write = (
-            self._is_released
-            or os.access(self._path.parent, os.W_OK)
-            or (self._saved is not None and os.access(self._path, os.W_OK))
-        )
-        if self._found() is not self._saved and not may_write:
-            raise ActionRefusedError(f"the actuator's user may not change {self._path}")
-        return f"restore {self._path}" if self._saved else f"remove {self._path}, which is new"
+        """Check that the part can be restored, and say what would happen."""
+        return self.plan(UndoPlan())
 
     def apply(self, copies: Path) -> None:
-        """Copy the current file into the private directory ``copies``, and restore the saved one."""
-        found = self._found()
-        if found is not self._saved:
-            if found is not None:
-                _keep_copy(copies, self._path, found)
-            self._replace(found)
-        if self._saved is not None and "symlink" in self._restore:
-            link, target = (Path(self._restore[it]) for it in ("symlink", "symlink_target"))
-            self._set_link(link, target, copies)
+        """Copy what is replaced into the private directory ``copies``, and restore the saved part."""
+        self.plan(plan := UndoPlan(copies))
+        self._steps = plan.steps
+        apply_steps(self._steps)
 
     def reverse(self) -> None:
         """Put back the version that ``apply`` replaced."""
-        self._reversal.close()
+        if failed := reverse_steps(self._steps):
+            raise OSError(f"{failed[0]} could not be put back")
 
-    def _found(self) -> Part | None:
-        """Return the version that the file has now: the saved or the current one."""
-        content = _read(self._path)
-        versions = [self._saved, self._current]
-        if (
-            self._saved
-            and content == self._saved.content
-            and not _has_access_of(self._path, self._saved)
-        ):
-            versions.pop(0)
-        if self._current and self._current.restore["file"] != self._restore["file"]:
-            versions.append(None)  # A symlink was repointed, and its earlier target may be gone.
-        for version in versions:
-            if content == (version.content if version else None):
-                return version
-        raise edited_error(self._path)
 
-    def _replace(self, found: Part | None) -> None:
-        if self._saved is not None and self._path.is_symlink():
-            # A write through the link would overwrite the file that it points to.
-            earlier = self._path.readlink()
-            _replace_link(self._path, self._saved)
-            self._reversal.callback(repoint_link, self._path, earlier)
-        elif self._saved is not None:
-            _write(self._path, self._saved, found)
-            if found is None:
-                self._reversal.callback(self._path.unlink)
-            else:
-                self._reversal.callback(_write, self._path, found, self._saved)
-        elif self._path.is_symlink():
-            self._reversal.callback(self._path.symlink_to, self._path.readlink())
-            self._path.unlink()
-        elif found is not None:
-            self._path.unlink()
-            self._reversal.callback(_write, self._path, found, None)
+class FileRestore(PathRestore):
+    """The restoration of one file, and of the symbolic link through which the service reads it."""
 
-    def _set_link(self, link: Path, target: Path, copies: Path) -> None:
-        if link.is_symlink():
-            if (earlier := link.readlink()) != target:
-                repoint_link(link, target)
-                self._reversal.callback(repoint_link, link, earlier)
-        elif link.exists():
-            # Tools such as ``sed -i`` replace a symlink by an edited copy of its target.
-            if self._current is None or _read(link) != self._current.content:
-                raise edited_error(link)
-            _keep_copy(copies, link, self._current)
-            repoint_link(link, target)
-            self._reversal.callback(_replace_link, link, self._current)
+    def __init__(self, change: PartChange) -> None:
+        self._change = change
+        self._restore = change.part.restore
+        self._path = Path(self._restore["file" if change.saved else "created"])
+
+    def plan(self, plan: UndoPlan) -> str:
+        saved = self._change.saved
+        if saved is None:
+            self._replace_current(plan, plan.resolve(self._path), MISSING)
+            return f"remove {self._path}, which is new"
+        self._plan_file(plan, saved)
+        if "symlink" in self._restore:
+            link = plan.resolve(Path(self._restore["symlink"]))
+            found = plan.entry(link)
+            owner = found if found.kind is EntryKind.LINK else plan.entry(link.parent)
+            wanted = Entry(EntryKind.LINK, self._restore["symlink_target"], owner.uid, owner.gid)
+            self._replace_current(plan, link, wanted)
+        return f"restore {self._path}"
+
+    def _plan_file(self, plan: UndoPlan, saved: Part) -> None:
+        # Only a known release link is followed.
+        path = plan.resolve(self._path) if "real_path" in self._restore else self._path
+        if plan.entry(path.parent).kind is not EntryKind.DIRECTORY:
+            raise ActionRefusedError(
+                f"{path.parent} no longer exists as a directory: create it again"
+            )
+        found, current = plan.entry(path), self._change.current
+        wanted = with_saved_access(plan.stage(saved.content), saved, found)
+        if found.matches(wanted):
+            return
+        # After a symlink was repointed, its earlier target may be gone.
+        may_be_missing = current is None or current.restore["file"] != self._restore["file"]
+        if found == MISSING:
+            is_expected = may_be_missing and str(path) == self._restore.get("real_path", str(path))
         else:
-            link.symlink_to(target)
-            self._reversal.callback(link.unlink)
+            is_expected = self._is_current(found)
+        if not is_expected:
+            raise edited_error(self._path)
+        step = permitted_step(self._change, path, found, wanted)
+        in_place = found.kind is EntryKind.FILE and (
+            "in_place" in self._restore
+            or path.lstat().st_nlink > 1
+            or not (_may_own(wanted) and plan.may_replace(step.user, path))
+        )
+        plan.add(replace(step, in_place=in_place))
+
+    def _replace_current(self, plan: UndoPlan, path: Path, wanted: Entry) -> None:
+        found = plan.entry(path)
+        if not found.matches(wanted):
+            if found != MISSING and not self._is_current(found):
+                raise edited_error(path)
+            plan.add(permitted_step(self._change, path, found, wanted))
+
+    def _is_current(self, found: Entry) -> bool:
+        current = self._change.current
+        if found.kind is EntryKind.LINK:
+            # A link to a missing file was recorded as a removal.
+            return current is None or found.content == current.restore.get("symlink_target")
+        return current is not None and found.content == hashlib.sha256(current.content).hexdigest()
 
 
 def section_change(change: PartChange) -> PartChange:
@@ -119,7 +126,7 @@ def section_change(change: PartChange) -> PartChange:
     if change.current is None or change.saved is None:
         raise ActionRefusedError(f"{change.part.name} was added or removed")
     restore = {**change.current.restore, "file": change.current.restore["section_file"]}
-    content = _read(Path(restore["file"])) or b""
+    content = read_start(Path(restore["file"]))
     text = content.decode(errors="surrogateescape")
     saved = replace_section(
         text, restore["section"], change.saved.content.decode(errors="surrogateescape")
@@ -128,7 +135,7 @@ def section_change(change: PartChange) -> PartChange:
     return PartChange(whole, replace(whole, content=saved.encode(errors="surrogateescape")))
 
 
-class LinkRestore:
+class LinkRestore(PathRestore):
     """The repointing of a release link."""
 
     def __init__(self, change: PartChange) -> None:
@@ -137,29 +144,23 @@ class LinkRestore:
         self._link = Path(change.saved.restore["link"])
         self._current = Path(change.current.restore["target"])
         self._saved = Path(change.saved.restore["target"])
-        self._has_moved = False
+        self._change = change
 
-    def dry_run(self) -> str:
-        """Check that the earlier release still exists, and say what would happen."""
+    def plan(self, plan: UndoPlan) -> str:
         if not (self._link.parent / self._saved).exists():
             raise ActionRefusedError(f"{self._saved} no longer exists: deploy that release again")
-        if self._link.readlink() not in (self._current, self._saved):
+        link = plan.resolve(self._link)
+        found = plan.entry(link)
+        if found.kind is not EntryKind.LINK or Path(found.content) not in (
+            self._current,
+            self._saved,
+        ):
             raise edited_error(self._link)
-        if not os.access(self._link.parent, os.W_OK):
-            raise ActionRefusedError(f"the actuator's user may not change {self._link}")
+        if Path(found.content) != self._saved:
+            plan.add(
+                permitted_step(self._change, link, found, replace(found, content=str(self._saved)))
+            )
         return f"point {self._link} to {self._saved}"
-
-    def apply(self, copies: Path) -> None:
-        """Point the link to the saved release. The replaced release stays in its directory."""
-        self.dry_run()
-        if self._link.readlink() != self._saved:
-            repoint_link(self._link, self._saved)
-            self._has_moved = True
-
-    def reverse(self) -> None:
-        """Point the link back to the release that ``apply`` replaced."""
-        if self._has_moved and self._link.readlink() == self._saved:
-            repoint_link(self._link, self._current)
 
 
 def directory_for_copies(root: Path, action_id: str) -> Path:
@@ -170,99 +171,40 @@ def directory_for_copies(root: Path, action_id: str) -> Path:
     return root / action_id
 
 
-def _keep_copy(copies: Path, path: Path, part: Part) -> None:
-    copy = copies / path.relative_to("/")
-    copy.parent.mkdir(parents=True, exist_ok=True)
-    copy.touch(0o600)
-    copy.write_bytes(part.content)
+def require_permitted(change: PartChange, path: Path) -> None:
+    """Refuse to change a path for a user who chose it but cannot change it."""
+    for user in set(parse_users(" ".join(it.chosen_by for it in change if it))):
+        if is_other(user) and not may_change(user, str(path)):
+            raise ActionRefusedError(f"{user_name(user.uid)} chose {path}, but may not change it")
 
 
-def _read(path: Path) -> bytes | None:
-    try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    except FileNotFoundError:
-        return None
-    with os.fdopen(descriptor, "rb") as file:
-        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            raise ActionRefusedError(f"{path} is no longer a regular file")
-        return file.read(MAX_CONTENT_BYTES + 1)
+def permitted_step(change: PartChange, path: Path, before: Entry, after: Entry) -> PathStep:
+    """Return a step that the user who controls the path's directory makes."""
+    require_permitted(change, path)
+    observed = parse_user((change.current or change.part).restore.get("user", ""))
+    return PathStep(str(path), before, after, controller_of([path.parent], observed))
 
 
-def _write(path: Path, part: Part, expected: Part | None) -> None:
-    """Replace the ``expected`` version of a file with ``part``.
+def with_saved_access(entry: Entry, saved: Part, found: Entry) -> Entry:
+    """Give an entry the saved owner and mode, and the extended attributes of both versions.
 
-    The directory may belong to the service's user. The content is therefore compared through the
-    descriptors that are written to, so that a swapped symlink cannot redirect the write.
+    The current attributes take precedence, except for those that belong to the saved content.
     """
-    real = path.resolve() if expected is not None else _place_of(part)
-    with open_directory(real.parent) as directory:
-        if expected is None:
-            _create(directory, real.name, part)
-            return
-        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
-        with os.fdopen(os.open(real.name, flags, dir_fd=directory), "rb") as file:
-            if file.read(MAX_CONTENT_BYTES + 1) != expected.content:
-                raise edited_error(path)
-            keeps_inode = "in_place" in part.restore or os.fstat(file.fileno()).st_nlink > 1
-            if keeps_inode or not _replace(directory, real.name, part):
-                with Path(f"/proc/self/fd/{file.fileno()}").open("r+b") as same:
-                    same.write(part.content)
-                    same.truncate()
-                    if not _has_access_of(real, part):
-                        set_access(same.fileno(), part)
-                    os.fsync(same.fileno())
+    uid, gid, mode = _access_of(saved)
+    then: dict[str, str] = json.loads(saved.restore.get("attributes", "{}"))
+    now = {name: it for name, it in (found.attributes or {}).items() if name != CAPABILITIES}
+    label = {name: it for name, it in then.items() if name == SELINUX_LABEL}
+    return replace(entry, uid=uid, gid=gid, mode=mode, attributes=then | now | label)
 
 
-def _place_of(part: Part) -> Path:
-    """Return the path at which a file may be created. Only a known release link is resolved."""
-    path = Path(part.restore["file"])
-    real = path.parent.resolve() / path.name
-    return real if str(real) == part.restore.get("real_path") else path
-
-
-def _replace_link(link: Path, part: Part) -> None:
-    """Replace a symlink by a regular file."""
-    with open_directory(_place_of(part).parent) as directory:
-        if not _replace(directory, link.name, part):
-            raise ActionRefusedError(f"the actuator's user may not change {link}")
-
-
-def _replace(directory: int, name: str, part: Part) -> bool:
-    """Replace a file atomically. Return False if only a write in place can change it."""
-    temporary = f".{secrets.token_hex(8)}~"
-    try:
-        _create(directory, temporary, part)
-        os.replace(temporary, name, src_dir_fd=directory, dst_dir_fd=directory)
-    except OSError as error:
-        with suppress(OSError):
-            os.unlink(temporary, dir_fd=directory)
-        if error.errno in (errno.EBUSY, errno.EACCES, errno.EPERM):
-            return False
-        raise
-    return True
-
-
-def _create(directory: int, name: str, part: Part) -> None:
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW
-    with os.fdopen(os.open(name, flags, 0o600, dir_fd=directory), "wb") as file:
-        try:
-            file.write(part.content)
-            file.flush()
-            set_access(file.fileno(), part)
-            os.fsync(file.fileno())
-        except OSError:
-            os.unlink(name, dir_fd=directory)
-            raise
+def _may_own(entry: Entry) -> bool:
+    is_own = entry.uid == os.geteuid() and entry.gid in (os.getegid(), *os.getgroups())
+    return is_own or os.geteuid() == 0
 
 
 def _access_of(part: Part) -> tuple[int, int, int]:
     """Return the saved owner, group and permission bits of a file."""
     return int(part.restore["uid"]), int(part.restore["gid"]), int(part.restore["mode"], 8) & 0o777
-
-
-def _has_access_of(path: Path, part: Part) -> bool:
-    status = path.stat()
-    return (status.st_uid, status.st_gid, status.st_mode & 0o777) == _access_of(part)
 
 
 def set_access(descriptor: int, part: Part) -> None:
@@ -282,10 +224,3 @@ def open_directory(path: Path) -> Generator[int]:
         yield descriptor
     finally:
         os.close(descriptor)
-
-
-def edited_error(path: Path) -> ActionRefusedError:
-    """Return the refusal for a file that has neither the expected nor the saved version."""
-    return ActionRefusedError(
-        f"somebody changed {path} after the undo was planned, so it was not overwritten"
-    )

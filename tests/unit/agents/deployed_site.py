@@ -5,7 +5,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, ChangeReport, EarlierSecrets, ServiceState
+from engine.changes.model import Change, ChangeReport, EarlierSecrets, ServiceState, StateRisks
 from engine.changes.verdicts.meter import DeploymentMeter
 from engine.changes.verdicts.traffic import Statistics
 from engine.checks.collector import CheckContext, ServiceTarget
@@ -13,6 +13,7 @@ from engine.checks.model import CheckedObject
 from engine.checks.registry import CHECKS as REAL_CHECKS
 from engine.checks.traffic.findings import ALL_ROUTES
 from engine.checks.traffic.statistics import TrafficHistory
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
@@ -91,7 +92,7 @@ class Traffic:
 class DeployedSite(Site):
     """A ``Site`` with a change log. Certified reverts are executed."""
 
-    def __init__(self, seed: int = 1, per_s: float = 3) -> None:
+    def __init__(self, seed: int = 1, per_s: float = 3, catalogue: Catalogue = NEWEST) -> None:
         self.traffic = Traffic(seed, per_s)
         self.memory_kib: Callable[[float], int] = lambda _age_s: 200_000
         self.errors: dict[ServiceName, tuple[str, str]] = {}
@@ -100,10 +101,11 @@ class DeployedSite(Site):
         self.states = {it.name: [state_of(it.name, 0)] for it in FLEET.service}
         self.reverted: list[RevertChange] = []
         self._meter = DeploymentMeter(self.traffic.statistics, self._memory)
-        super().__init__(checks={**REAL_CHECKS, **CHECKS})
+        super().__init__(catalogue, checks={**REAL_CHECKS, **CHECKS})
         self.run(120, step_s=4)
 
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
+    undo_risks: tuple[str, ...] = ()
 
     def change(
         self,
@@ -121,7 +123,14 @@ class DeployedSite(Site):
             states.append(to or state_of(service, len(states)))
         by = ChangeInitiator.SWARM if to else ChangeInitiator.PERSON
         record = ChangeObserved(
-            service, kind, ObjectRef("part", kind.value), old, states[-1], self.now_ms, by
+            service,
+            kind,
+            ObjectRef("part", kind.value),
+            old,
+            states[-1],
+            self.now_ms,
+            by,
+            undo_risks=self.undo_risks,
         )
         loaded_ms = self.now_ms if is_loaded else 0
         self.changes.append(
@@ -237,6 +246,7 @@ class DeployedSite(Site):
                     current=it[-1],
                     restorable=tuple(it),
                     earlier_secrets=self.earlier_secrets,
+                    risks=(StateRisks(it[0], self.undo_risks),),
                 )
                 for name, it in self.states.items()
             ),

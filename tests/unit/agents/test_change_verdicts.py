@@ -8,6 +8,7 @@ from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.changes.verdicts.wording import describe_verdict
 from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     AssessmentVerdict,
@@ -340,6 +341,29 @@ def test_an_undo_that_restores_a_secret_needs_approval_and_a_new_rotation() -> N
     site.run(5)
     items = derive_action_items(site.incidents[0], (), None, ())
     assert any(it.text.startswith("Rotate the secrets of web again") for it in items)
+
+
+@pytest.mark.parametrize(
+    ("risk", "warning"), [("lockfiles", "Install the dep"), ("new", "risk new")]
+)
+def test_an_undo_with_a_risk_needs_approval_and_says_why(risk: str, warning: str) -> None:
+    site = DeployedSite()
+    site.undo_risks = (risk,)
+    site.deploy(breaks_one_page)
+    site.run_until(lambda: undos(site), 70)
+    site.run(5)
+    assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
+    (plan,) = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
+    assert warning in plan_warning(plan, site.windows[0], site.now_ms)
+
+
+def test_format_4_judges_a_risky_change_but_leaves_its_undo_to_people() -> None:
+    site = DeployedSite(catalogue=[it for it in RELEASED if it.fold == 4][-1])
+    site.undo_risks = ("lockfiles",)
+    change = site.deploy(breaks_one_page)
+    escalate(site)
+    assert site.agreed(change).verdict is ChangeVerdict.UNHEALTHY
+    assert not undos(site)
 
 
 def test_the_revert_goes_back_only_to_the_last_healthy_state() -> None:

@@ -13,6 +13,7 @@ from engine.changes.history import MAX_CHANGES
 from engine.changes.model import Change
 from engine.changes.observer import Part, PartsReading
 from engine.changes.rate_limit import FREE_STREAK, STREAK_GAP_MS
+from engine.changes.read.files import digest_text
 from engine.changes.settings import MIN_SIZE_MB, ChangesConfig
 from engine.changes.store.private_store import FILE_NAME, PrivateStore
 from engine.changes.store.stored_tracker import StoredTracker
@@ -333,3 +334,28 @@ def test_an_undo_of_a_shared_release_is_the_swarms_own_for_every_service(machine
 
     own = {it.record.service for it in changes if record(it).by is ChangeInitiator.SWARM}
     assert own == {"shop", "worker"}
+
+
+def test_an_untouched_file_that_may_no_longer_be_copied_is_no_change(machine: Machine) -> None:
+    machine.read(copied := file("private", changed_ms=5))
+    machine.restart()
+    assert machine.read(replace(copied, content=digest_text(b"private"), restore={})) == []
+
+
+def test_the_risks_of_a_state_follow_the_current_part(machine: Machine) -> None:
+    machine.read(release("1"))
+    (change,) = machine.read(second := release("2", fingerprints={"lockfiles": "a"}))
+    earlier = record(change).old
+    assert record(change).undo_risks == ("lockfiles",)
+    assert machine.stored.state_of("shop", SERVICES).risks_of(earlier) == ("lockfiles",)
+    assert machine.read(replace(second, replacement_risks=("x",))) == []
+    assert machine.stored.state_of("shop", SERVICES).risks_of(earlier) == ("lockfiles", "x")
+
+
+def test_the_effect_of_an_interrupted_undo_is_not_taken_for_a_deployment(machine: Machine) -> None:
+    machine.read(release("1"))
+    machine.read(release("2"))
+    machine.stored.tracker.note_undo("shop", is_running=True)
+    machine.restart()
+    (undo,), (deployment,) = machine.read(release("1")), machine.read(release("3"))
+    assert [record(it).by is ChangeInitiator.SWARM for it in (undo, deployment)] == [True, False]

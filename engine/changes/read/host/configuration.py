@@ -4,14 +4,17 @@ import os
 import posixpath
 import re
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 import msgspec
 
+from engine.changes.access.as_user import SYSTEM_PATH
+from engine.changes.access.users import User, controller_of, user_with_id
 from engine.changes.host import references
 from engine.changes.host.references import absolute
 from engine.changes.host.servers import Loading, Server, check_arguments, options_in
+from engine.changes.read.files import FileContent
 from engine.changes.read.host.watched_paths import WatchedPaths
 
 MAX_FILES = 200
@@ -20,7 +23,6 @@ MAX_TOTAL_BYTES = 4 << 20
 """No more files are added once those of one service have this size."""
 MAX_CERTIFICATES = 64
 MAX_DOCUMENT_ROOTS = 16
-_SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _CODE = (".py", ".php", ".js", ".rb", ".exs", ".lua", ".json")
 
 
@@ -35,6 +37,9 @@ class FoundFile(msgspec.Struct, frozen=True, kw_only=True):
     is_optional: bool = False
     """Whether a wildcard or a convention selects the file, so that the service also runs without it."""
     is_variables: bool = False
+    chosen_by: User | None = None
+    """The user who could have named any other path instead. None for root."""
+    validate_as: User | None = None
 
 
 class ConfigurationSearch:
@@ -48,6 +53,9 @@ class ConfigurationSearch:
         self.document_roots: list[str] = []
         self.passes_to_php = False
         self.is_truncated = False
+        self.observed: User | None = None
+        """The user who runs the service."""
+        self.wildcard_directories: set[str] = set()
 
     def add(self, pattern: str, use: FoundFile, bases: Sequence[str] = ()) -> None:
         """Add the files that match an absolute pattern, and the files that they include.
@@ -59,7 +67,7 @@ class ConfigurationSearch:
             for path, found in self._expand(current, current_use):
                 if references.is_certificate(path):
                     self.add_certificate(path, found)
-                elif path not in self.files:
+                elif path not in self.files or (self.files[path].chosen_by and not found.chosen_by):
                     pending += self._add_file(path, found, bases)[: MAX_FILES * 4 - len(pending)]
 
     def add_certificate(self, path: str, use: FoundFile) -> None:
@@ -68,9 +76,18 @@ class ConfigurationSearch:
             self.certificates.setdefault(path, use)
 
     def add_server(
-        self, server: Server, program: str, words: Sequence[str], directory: str, use: FoundFile
+        self,
+        server: Server,
+        program: str,
+        words: Sequence[str],
+        directory: str,
+        use: FoundFile,
+        chooser: Callable[[str], User | None] = lambda _: None,
     ) -> None:
-        """Add the files of a common server that was started with ``words`` in ``directory``."""
+        """Add the files of a common server that was started with ``words`` in ``directory``.
+
+        ``chooser`` returns the user who chose a path in the command.
+        """
         prefixes = [absolute(directory, it) for _, it in options_in(words, server.prefix_options)]
         prefix = prefixes[-1] if prefixes else directory
         named = [value for _, value in options_in(words, server.file_options)]
@@ -83,22 +100,27 @@ class ConfigurationSearch:
         main = next(filter(self._paths.watch, files), "")
         bases = list(filter(None, (posixpath.dirname(main), prefix)))
         for path in files:
-            self.add(path, use, bases)
+            by = use.chosen_by if path in defaults else chooser(path)
+            self.add(path, msgspec.structs.replace(use, chosen_by=by), bases)
         for pattern in server.further:
             self.add(pattern.format(version=version), use, bases)
         # Debian keeps PostgreSQL's files outside its data directory, except for one.
         for path in (
             absolute(base, it) for base in (*bases, directory) for it in server.prefix_files
         ):
-            self.add(path, use, bases)
+            by = chooser(posixpath.dirname(path)) and chooser(main)
+            self.add(path, msgspec.structs.replace(use, chosen_by=by), bases)
 
-    def add_application(self, directory: str, *, is_php: bool) -> None:
+    def add_application(
+        self, directory: str, *, is_php: bool, chosen_by: User | None = None
+    ) -> None:
         """Add the files in which applications usually keep their settings."""
         try:
             owner = Path(directory).stat().st_uid
         except OSError:
             return
-        use = FoundFile(named_by=owner, is_optional=True)
+        by = user_with_id(owner, self.observed) if owner else chosen_by
+        use = FoundFile(chosen_by=by, is_optional=True)
         if is_php:
             use = msgspec.structs.replace(use, loading=Loading.AT_ONCE, activate="none")
         names = self._paths.names(directory)
@@ -109,7 +131,8 @@ class ConfigurationSearch:
                     references.has_settings_suffix, self._paths.glob(f"{directory}/{pattern}")
                 ):
                     check = php_check(path) if path.endswith(".php") else ()
-                    self.add(path, msgspec.structs.replace(use, validate=check))
+                    user = controller_of([path], self.observed) if check else None
+                    self.add(path, msgspec.structs.replace(use, validate=check, validate_as=user))
 
     def _expand(self, pattern: str, use: FoundFile) -> Iterable[tuple[str, FoundFile]]:
         if not pattern or not references.may_be_settings(pattern):
@@ -117,6 +140,7 @@ class ConfigurationSearch:
         if os.path.isdir(pattern):  # noqa: PTH112
             pattern += "/*"
         if any(it in pattern for it in "*?["):
+            self.wildcard_directories.add(_before_wildcard(pattern))
             use = msgspec.structs.replace(use, is_optional=True)
         elif not self._paths.watch(pattern):
             self._paths.read(pattern)  # This records a file in a directory that may not be entered.
@@ -134,11 +158,14 @@ class ConfigurationSearch:
             return []
         self.files[path] = use
         self._size_bytes += len(file.data)
-        if path.endswith(_CODE) or not file.is_readable_by(use.named_by):
+        by = user_with_id(use.named_by) if use.named_by else use.chosen_by
+        if path.endswith(_CODE) or not self._can_read(by, file):
             return []
         found = references.references_in(file.text)
         bases = list(filter(None, (found.server_root, *bases, posixpath.dirname(path))))
-        inner = msgspec.structs.replace(use, named_by=file.uid or use.named_by, is_optional=False)
+        owner = user_with_id(file.uid, self.observed) if file.uid else None
+        by = owner or controller_of([file.real_path], self.observed) or by
+        inner = msgspec.structs.replace(use, named_by=0, chosen_by=by, is_optional=False)
         for name in found.certificates[:MAX_CERTIFICATES]:
             self.add_certificate(_resolve(name, bases), inner)
         roots = (_resolve(it, bases) for it in found.document_roots[:MAX_DOCUMENT_ROOTS])
@@ -148,10 +175,20 @@ class ConfigurationSearch:
         self.passes_to_php |= found.passes_to_php
         return [(_resolve(it, bases), inner) for it in found.includes[:MAX_FILES]]
 
+    def _can_read(self, user: User | None, file: FileContent) -> bool:
+        try:
+            return self._paths.reader.can_read(user, file)
+        except OSError:
+            return False
+
+
+def _before_wildcard(pattern: str) -> str:
+    return re.sub(r"[^/]*[*?\[].*", "", pattern)
+
 
 def _resolve(pattern: str, bases: Sequence[str]) -> str:
     """Return a path relative to the first of ``bases`` in which its part before any wildcard exists."""
-    fixed = re.sub(r"[^/]*[*?\[].*", "", pattern)
+    fixed = _before_wildcard(pattern)
     base = next((it for it in bases if os.path.lexists(absolute(it, fixed))), bases[0])
     return absolute(base, pattern)
 
@@ -181,4 +218,4 @@ def php_check(path: str) -> tuple[str, ...]:
 
 def find_program(name: str) -> str:
     """Return the path of an executable, or "" if it is not installed."""
-    return shutil.which(name, path=_SYSTEM_PATH) or ""
+    return shutil.which(name, path=SYSTEM_PATH) or ""

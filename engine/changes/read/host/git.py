@@ -1,14 +1,13 @@
-"""Reads the commit of a git checkout from its files, and runs git only to describe a change."""
+"""Reads the commit of a git checkout from its files, and runs git only after a change."""
 
 import os
 import re
-import shutil
-import subprocess
-import tempfile
-from pathlib import Path
+from collections.abc import Sequence
+from functools import lru_cache
 
 import msgspec
 
+from engine.changes.access.git import Git
 from engine.changes.host.references import absolute
 from engine.changes.host.releases import describe_files, is_migration
 from engine.changes.read.host.watched_paths import WatchedPaths
@@ -16,15 +15,8 @@ from engine.changes.read.host.watched_paths import WatchedPaths
 MAX_COMMITS = 20
 MAX_OUTPUT_BYTES = 1 << 20
 TIMEOUT_S = 3.0
+LISTING_TIMEOUT_S = 10.0
 _COMMIT = re.compile(r"[0-9a-f]{40}(?:[0-9a-f]{24})?")
-_OPTIONS = (
-    "core.fsmonitor=false",
-    "core.hooksPath=/dev/null",
-    "core.quotePath=false",
-    "log.showSignature=false",
-    "protocol.allow=never",
-)
-"""A repository's own settings could otherwise run programs or fetch objects."""
 _STATUS_WORDS = {"A": "added", "D": "removed"}
 
 
@@ -57,6 +49,8 @@ def read_head(checkout: str, paths: WatchedPaths) -> Head | None:
     name = commit.removeprefix("ref: ") if commit.startswith("ref: refs/") else ""
     if name:
         common = absolute(directory, paths.text(f"{directory}/commondir").strip())
+        if name == "refs/heads/.invalid":
+            return _reftable_head(checkout, (directory, common), paths)
         if loose := paths.read(f"{common}/{name}"):
             commit, changed_ms = loose.text.strip(), max(changed_ms, loose.changed_ms)
         else:
@@ -101,29 +95,35 @@ def describe_range(checkout: str, old: str, new: str) -> CommitRange:
     )
 
 
-def _git(checkout: str, *arguments: str) -> str:
-    """Run git as the repository's owner, and return the start of its output, or "" if it fails."""
-    program = shutil.which("git")
-    if program is None:
-        return ""
+def list_commit(checkout: str, commit: str) -> list[str] | None:
+    """Return one line of ``git ls-tree`` for each file of a commit, or None if git fails."""
     try:
-        owner = Path(checkout, ".git").lstat()
-        is_other = os.geteuid() == 0 and owner.st_uid != 0
-        with tempfile.TemporaryFile() as output:
-            subprocess.run(
-                [program, *(word for it in _OPTIONS for word in ("-c", it)), *arguments, "--"],
-                cwd=checkout,
-                env={"PATH": os.defpath, "GIT_OPTIONAL_LOCKS": "0", "GIT_ALLOW_PROTOCOL": ""},
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.DEVNULL,
-                user=owner.st_uid if is_other else None,
-                group=owner.st_gid if is_other else None,
-                extra_groups=[] if is_other else None,
-                timeout=TIMEOUT_S,
-                check=True,
-            )
-            output.seek(0)
-            return output.read(MAX_OUTPUT_BYTES).decode(errors="replace")
-    except (OSError, subprocess.SubprocessError):
+        return Git(checkout, timeout_s=LISTING_TIMEOUT_S).records("ls-tree", "-rz", commit)
+    except OSError:
+        return None
+
+
+def _reftable_head(checkout: str, directories: Sequence[str], paths: WatchedPaths) -> Head | None:
+    tables = list(filter(None, (paths.read(f"{it}/reftable/tables.list") for it in directories)))
+    try:
+        commit, branch = _ask_for_head(checkout, tuple(it.data for it in tables))
+    except OSError:
+        paths.denied.add(f"{checkout}/.git")
+        return None
+    changed_ms = max((it.changed_ms for it in tables), default=0)
+    return Head(commit, changed_ms, branch) if _COMMIT.fullmatch(commit) else None
+
+
+@lru_cache(maxsize=64)
+def _ask_for_head(checkout: str, _tables: tuple[bytes, ...]) -> tuple[str, str]:
+    """Run git once for each version of the reference tables, which are binary."""
+    return Git(checkout, timeout_s=TIMEOUT_S).head()
+
+
+def _git(checkout: str, *arguments: str) -> str:
+    """Return the start of git's output, or "" if it fails."""
+    try:
+        output = Git(checkout, timeout_s=TIMEOUT_S).run(*arguments, "--")
+    except OSError:
         return ""
+    return output[:MAX_OUTPUT_BYTES].decode(errors="replace")

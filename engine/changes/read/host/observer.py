@@ -9,6 +9,7 @@ from engine.changes.read.files import FileReader
 from engine.changes.read.host.code import CodeReader
 from engine.changes.read.host.configuration import MAX_FILES
 from engine.changes.read.host.scan import PartKey, ServiceMemory, ServiceScan
+from engine.changes.read.host.sqlite_schemas import SqliteSchemas
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import ProgramCopies
 from engine.checks.collector import CheckContext, ServiceTarget
@@ -38,6 +39,7 @@ class HostObserver(Observer):
         self._unit_directories = unit_directories
         self._reader = FileReader()
         self._code = CodeReader()
+        self._databases = {it: SqliteSchemas() for it in services}
         self._memories = {it: ServiceMemory() for it in services}
         self._scans: dict[str, ServiceScan] = {}
         self._inputs: dict[str, tuple[object, int]] = {}
@@ -60,6 +62,8 @@ class HostObserver(Observer):
         for scan in (self._scans[it.name] for it in targets):
             own = list(scan.parts())
             parts += own + self._code.parts(scan, own, known, context)
+            if self._services[scan.name].discover:
+                parts += self._databases[scan.name].parts(scan, known)
             removed += [it for it in scan.removed if it in known]
             if denied := sorted(scan.paths.denied):
                 others = f" and {len(denied) - 1} other files" if denied[1:] else ""

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import msgspec
 
+from engine.changes.access.users import User, process_user
 from engine.changes.host.launch import MAX_WORDS
 from engine.changes.host.servers import Loading, is_general_program, server_of
 from engine.checks.datastores.read.processes import MAX_WRAPPERS, process_tree
@@ -26,13 +27,15 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
     words: tuple[str, ...]
     directory: str
     started_ms: int
+    user: User | None = None
 
 
 def read_process(pid: int) -> Process | None:
     """Return a running process, or None if it has ended."""
     words = proc.read(f"/proc/{pid}/cmdline").rstrip("\0").split("\0")
     start_ms = started_ms(pid)
-    if not (start_ms and words[0]):
+    user = process_user(pid)
+    if not (start_ms and words[0] and user):
         return None
     executable = proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")
     return Process(
@@ -42,6 +45,7 @@ def read_process(pid: int) -> Process | None:
         words=tuple((words if len(words) > 1 else words[0].split())[:MAX_WORDS]),
         directory=proc.link(f"/proc/{pid}/cwd").removesuffix(" (deleted)"),
         started_ms=start_ms,
+        user=user,
     )
 
 
@@ -91,12 +95,20 @@ def _stat_fields(pid: int) -> list[str]:
 
 def read_only_files(pid: int) -> Iterator[str]:
     """Yield the paths that a process has open only for reading."""
+    return _open_files(pid, write_bit=0)
+
+
+def writable_files(pid: int) -> Iterator[str]:
+    """Yield the paths that a process has open for writing."""
+    return _open_files(pid, write_bit=0o200)
+
+
+def _open_files(pid: int, write_bit: int) -> Iterator[str]:
     for name in proc.entries(f"/proc/{pid}/fd", proc.MAX_OPEN_FILES):
         descriptor = f"/proc/{pid}/fd/{name}"
         with suppress(OSError):
-            if (path := proc.link(descriptor))[:1] == "/" and not os.lstat(
-                descriptor
-            ).st_mode & 0o200:
+            path = proc.link(descriptor)
+            if path[:1] == "/" and os.lstat(descriptor).st_mode & 0o200 == write_bit:
                 yield path
 
 

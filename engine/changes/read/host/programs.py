@@ -4,7 +4,6 @@ import json
 import os
 import posixpath
 import stat
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -15,8 +14,6 @@ from engine.changes.store.program_copies import ProgramCopies, open_program
 from engine.core.types import ChangeKind
 
 _ARCHIVES = (".jar", ".war")
-_KEPT_ATTRIBUTES = ("security.capability", "security.selinux")
-"""The extended attributes without which a restored program may fail, such as the right to use port 443."""
 
 
 def program_part(service: str, path: str, reader: FileReader, copies: ProgramCopies | None) -> Part:
@@ -39,7 +36,7 @@ def program_part(service: str, path: str, reader: FileReader, copies: ProgramCop
         return part
     if (copy := copies.keep(path, digest)) is None:
         return part
-    restore = {"program": path, "copy": str(copy), "attributes": _attributes(path)}
+    restore = {"program": path, "copy": str(copy), "attributes": json.dumps(file.attributes)}
     return replace(
         part,
         restore=restore | ownership_of(file),
@@ -59,11 +56,3 @@ def _is_whole_release(path: str) -> bool:
         return False
     with open_program(path) as file:
         return file.read(4) == b"\x7fELF"
-
-
-def _attributes(path: str) -> str:
-    found: dict[str, str] = {}
-    for name in _KEPT_ATTRIBUTES:
-        with suppress(OSError):
-            found[name] = os.getxattr(path, name, follow_symlinks=False).hex()
-    return json.dumps(found)

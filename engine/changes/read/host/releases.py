@@ -11,6 +11,7 @@ from engine.changes.host.releases import is_application_directory, is_release_li
 from engine.changes.observer import Part
 from engine.changes.read.files import user_name
 from engine.changes.read.host import git
+from engine.changes.read.host.release_risks import release_fingerprints, with_checkout_risks
 from engine.changes.read.host.trees import compare_releases
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
@@ -64,7 +65,9 @@ def find_checkouts(directories: Iterable[str], paths: WatchedPaths) -> list[str]
     return list(found)[:MAX_RELEASES]
 
 
-def link_part(service: str, link: str, earlier: Part | None) -> Part | None:
+def link_part(
+    service: str, link: str, earlier: Part | None, paths: WatchedPaths | None = None
+) -> Part | None:
     """Return a release link as a part, with its differences from ``earlier``, or None if it is no link."""
     try:
         status, target = os.lstat(link), os.readlink(link)  # noqa: PTH115
@@ -93,6 +96,7 @@ def link_part(service: str, link: str, earlier: Part | None) -> Part | None:
         undo_command=shlex.join(("ln", "-sfn", target, link)),
         details=details,
         has_migration=has_migration,
+        fingerprints=release_fingerprints(resolved, paths) if paths else {},
     )
 
 
@@ -108,7 +112,7 @@ def checkout_part(
         step = git.CommitRange(earlier.author, earlier.details, earlier.has_migration)
     else:
         step = git.describe_range(checkout, old, head.commit)
-    return Part(
+    part = Part(
         service=service,
         kind=ChangeKind.RELEASE,
         name=checkout,
@@ -122,6 +126,7 @@ def checkout_part(
         details=step.details,
         has_migration=step.has_migration,
     )
+    return with_checkout_risks(part, earlier, paths)
 
 
 def runs_from(pids: Sequence[int], link: str) -> bool:

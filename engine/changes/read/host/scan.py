@@ -10,6 +10,15 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from engine.changes.access.as_user import is_other
+from engine.changes.access.users import (
+    NOBODY,
+    User,
+    controller_of,
+    format_users,
+    parse_user,
+    user_with_name,
+)
 from engine.changes.certificates import describe_certificates
 from engine.changes.host import references
 from engine.changes.host.launch import (
@@ -22,6 +31,7 @@ from engine.changes.host.launch import (
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import CODE_SUFFIXES, is_application_directory, is_system_path
 from engine.changes.host.servers import Loading, Server, is_general_program, server_of
+from engine.changes.host.sqlite_format import database_names
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import digest_text, ownership_of, user_name
 from engine.changes.read.host import git, releases
@@ -33,6 +43,7 @@ from engine.changes.read.host.configuration import (
 )
 from engine.changes.read.host.definitions import Definition, read_program, read_unit
 from engine.changes.read.host.dpkg import configuration_files
+from engine.changes.read.host.path_origins import PathOrigins
 from engine.changes.read.host.processes import (
     CLOCK_STEP_MS,
     MIN_CHILD_AGE_MS,
@@ -45,6 +56,7 @@ from engine.changes.read.host.programs import program_part
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
+from engine.changes.undo_risks import UNTESTED_CONFIGURATION
 from engine.checks.datastores.read.processes import process_tree, status_numbers
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
@@ -53,7 +65,6 @@ PartKey = tuple[str, ChangeKind, str]
 PROCESS_VARIABLES = "process environment"
 REPLACE_WAIT_S = 0.1
 """An editor that replaces a file leaves it missing for less than this."""
-_NOBODY = 65_534
 _FILE_KINDS = (ChangeKind.CONFIG, ChangeKind.ENVIRONMENT, ChangeKind.UNIT, ChangeKind.CERTIFICATE)
 _VENDOR_DIRECTORIES = ("/usr/lib/", "/lib/", "/usr/share/", "/run/systemd/gen", "/run/systemd/tran")
 """Files in these directories come from a package or a generator, and are not restored."""
@@ -97,6 +108,8 @@ class ServiceScan:
         self._commands: list[tuple[str, ...]] = []
         self._variables: dict[str, str] = {}
         self._directory = ""
+        self._origins = PathOrigins(paths, None)
+        self._unsafe_check: tuple[str, ...] = ()
         self.search = ConfigurationSearch(paths)
         self.server: Server | None = None
         self.removed: list[PartKey] = []
@@ -105,6 +118,10 @@ class ServiceScan:
         """The service's executables and scripts."""
         self.code_directories: dict[str, bool] = {}
         """The directories with the service's code, each with whether it is in a release or checkout."""
+        self.user: User | None = None
+        """The user who runs the service, if that is known."""
+        self.named_paths: list[str] = []
+        """The paths in the service's commands, variables and configuration that may be databases."""
         self.is_settled = True
         """False if the processes were too young to show everything."""
 
@@ -129,12 +146,15 @@ class ServiceScan:
             php_roots = roots
         directories = self._application_directories()
         for directory in directories:
-            self.search.add_application(directory, is_php=False)
+            self.search.add_application(
+                directory, is_php=False, chosen_by=self._origins.release_chooser(directory)
+            )
         for root in php_roots:
             # Frameworks keep their settings above the public directory.
             is_public = posixpath.basename(root) in ("public", "web", "webroot", "pub")
             for directory in (root, posixpath.dirname(root))[: 1 + is_public]:
                 self.search.add_application(directory, is_php=True)
+        self._origins.add((*roots, *php_roots, self._service.release_link), None)
         checkouts = self._read_releases(directories, [*roots, *php_roots])
         self.code_directories = {
             it: self._is_released(it, checkouts) for it in (*directories, *php_roots)
@@ -142,6 +162,9 @@ class ServiceScan:
         self._read_programs(checkouts)
         self._read_files(checkouts)
         self._read_process_variables()
+        texts = [" ".join(words) for _, words in self._started_programs()]
+        texts += (*self._variables.values(), *map(self.paths.text, self.search.files))
+        self.named_paths = [absolute(self._directory, it) for it in database_names(texts)]
 
     def parts(self) -> Iterator[Part]:
         """Yield the parts, after checking whether the service has loaded those that it had not."""
@@ -163,7 +186,26 @@ class ServiceScan:
             earlier = self._known.get(part.key)
             # A file that was only touched is still loaded.
             is_loaded = bool(earlier and earlier.is_loaded and earlier.content == part.content)
-            self._parts[part.key] = (replace(part, is_loaded=is_loaded), loading)
+            self._parts[part.key] = (replace(self._with_users(part), is_loaded=is_loaded), loading)
+
+    def _with_users(self, part: Part) -> Part:
+        """Add the service's user to a part, and check that a release's undo exceeds nobody's rights."""
+        if not part.restore:
+            return part
+        restore = {
+            **part.restore,
+            **({"user": format_users(self.user)} if is_other(self.user) else {}),
+        }
+        if part.kind is ChangeKind.RELEASE:
+            path = f"{part.name}/.git" if "checkout" in restore else part.name
+            is_roots = controller_of([posixpath.dirname(path)]) is None
+            chooser = self._origins.release_chooser(part.name) if is_roots else None
+            if chooser:
+                part = replace(part, chosen_by=format_users(chooser))
+            with suppress(OSError):
+                if chooser or not self.paths.reader.can_restore(path, (), self.user):
+                    part = replace(part, is_read_only=True)
+        return replace(part, restore=restore)
 
     def _read_launch(self, unit_directories: Sequence[str]) -> None:
         memory = self._memory
@@ -178,14 +220,28 @@ class ServiceScan:
             memory.user = "".join(map(user_name, status_numbers(running[-1].pid, "Uid")[:1]))
             self.is_settled = time.time() * 1000 - running[0].started_ms >= 2 * MIN_CHILD_AGE_MS
         launch = memory.definition.launch
+        self.user = self.search.observed = self._service_user()
+        self._origins = PathOrigins(self.paths, self.user)
+        author = self._origins.author_of(memory.definition.files)
         self._variables = dict(launch.variables)
         for pattern in launch.variable_files:
-            use = FoundFile(loading=Loading.MAIN_PROCESS, is_variables=True)
+            use = FoundFile(loading=Loading.MAIN_PROCESS, is_variables=True, chosen_by=author)
             self.search.add(absolute("", pattern), use)
         for path in self.search.files:
             self._variables |= parse_variables(self.paths.text(path))
         self._commands = [expand_words(it, self._variables) for it in launch.commands if it]
         self._directory = launch.directory or "".join(it.directory for it in memory.processes[-1:])
+        self._origins.add_launch(launch, author, list(self.search.files), self._commands)
+
+    def _service_user(self) -> User | None:
+        """Return the user of the service's process, or else the last known or the declared one."""
+        processes, name = self._memory.processes, self._memory.definition.launch.user
+        servers = [it for it in processes if server_of(it.executable)]
+        seen = [it.user for it in servers[:1] or processes[-1:]]
+        seen += (parse_user(it.restore.get("user", "")) for it in self._known.values())
+        user = next(filter(None, seen), None)
+        # A new process is root until its manager has changed the user.
+        return (user_with_name(name) or NOBODY) if name and not (user and user.uid) else user
 
     def _started_programs(self) -> list[tuple[str, tuple[str, ...]]]:
         """Return each executable with its command. Those of the definition also hold while it is down."""
@@ -197,28 +253,37 @@ class ServiceScan:
         use = FoundFile()
         for program, words in started:
             if server := server_of(program):
-                # A wrapper may have switched to a user who can replace the server's program.
-                user = launch.user if words in self._commands else self._memory.user
                 can_reload = launch.can_reload and server.loading is not Loading.MAIN_PROCESS
                 use = FoundFile(
                     loading=server.loading,
-                    validate=server_check(server, program, words, self._directory, user),
+                    validate=server_check(server, program, words, self._directory, ""),
+                    validate_as=self.user,
+                    chosen_by=self._origins.program_chooser(program),
                     activate="reload" if can_reload else "",
                 )
                 self.server = server
-                self.search.add_server(server, program, words, self._directory, use)
+                self.search.add_server(
+                    server, program, words, self._directory, use, self._origins.chooser
+                )
                 break
         for _, words in started:
             for token in references.settings_arguments(words):
                 path = absolute(self._directory, token)
                 if not (self.server and os.path.isdir(path)):  # noqa: PTH112
-                    self.search.add(path, use)
+                    self._add_named(path, use)
             for token in filter(references.is_certificate, references.tokens_of(words)):
                 self.search.add_certificate(absolute(self._directory, token), use)
         for pattern in self._service.files:
-            self.search.add(pattern, use)
+            self.search.add(pattern, replace(use, chosen_by=None))
+        if use.validate and not (self.user and self.user.uid):
+            read = (path for path, it in self.search.files.items() if it.validate)
+            if controller_of((use.validate[0], *read, *self.search.wildcard_directories)):
+                self._unsafe_check = use.validate
         if self.server is None:
             self._find_by_convention([it for it, _ in started if not is_general_program(it)])
+
+    def _add_named(self, path: str, use: FoundFile) -> None:
+        self.search.add(path, replace(use, chosen_by=self._origins.chooser(path)))
 
     def _find_by_convention(self, programs: Sequence[str]) -> None:
         use = FoundFile()
@@ -228,21 +293,22 @@ class ServiceScan:
                 or value.endswith(references.SETTINGS_SUFFIXES)
                 or ("CONF" in name.upper() and references.has_settings_suffix(value))
             ):
-                self.search.add(absolute("", value), use)
+                self._add_named(absolute("", value), use)
         for process in self._memory.processes if self.pids else ():
             for path in read_only_files(process.pid):
                 if path.endswith(references.SETTINGS_SUFFIXES) and not path.startswith("/usr/"):
-                    self.search.add(path, use)
+                    self._add_named(path, use)
         for program in programs:
             for path in configuration_files(find_program(program)):
                 self.search.add(path, use)
         stem = self._service.unit.removesuffix(".service").partition("@")[0]
-        for name in dict.fromkeys((self.name, stem, *map(posixpath.basename, programs))):
+        names = {posixpath.basename(it): self._origins.program_chooser(it) for it in programs}
+        for name, by in {**names, self.name: None, stem: None}.items():
             if name and not is_general_program(name):
                 patterns = (f"/etc/{name}.*", f"/etc/{name}/*", f"/etc/{name}/*.d/*")
                 for path in (it for pattern in patterns for it in self.paths.glob(pattern)):
                     if references.has_settings_suffix(path):
-                        self.search.add(path, replace(use, is_optional=".d/" in path))
+                        self.search.add(path, replace(use, is_optional=".d/" in path, chosen_by=by))
 
     def _code_paths(self) -> list[str]:
         """Return the absolute paths in the service's commands, and its scripts."""
@@ -300,7 +366,7 @@ class ServiceScan:
             self.paths.watch(link)
             self.paths.watch(posixpath.dirname(link))
             loading = Loading.AT_ONCE if link in served else Loading.MAIN_PROCESS
-            self._add(releases.link_part(self.name, link, earlier.get(link)), loading)
+            self._add(releases.link_part(self.name, link, earlier.get(link), self.paths), loading)
         plain = [it for it in (*directories, *roots) if not self._is_released(it, ())]
         checkouts = releases.find_checkouts(plain, self.paths)
         if not self.pids:
@@ -420,6 +486,8 @@ class ServiceScan:
                 validate=use.validate,
                 activate=use.activate,
                 named_by=use.named_by,
+                chosen_by=use.chosen_by,
+                observed=self.user,
             )
         except OSError:
             return
@@ -441,6 +509,8 @@ class ServiceScan:
                 if is_within(file.real_path, target := os.path.realpath(link)):
                     restore["file"] = link + file.real_path[len(target) :]
                     restore["real_path"] = file.real_path
+                    # Moving the link back restores the file without a write.
+                    part = replace(part, is_read_only=not file.may_be_restored())
             if path in self._memory.created or (earlier and "created" in earlier.restore):
                 restore["created"] = path
         # A release may be built long before its link is moved, and only then do its files appear.
@@ -449,7 +519,16 @@ class ServiceScan:
         part = replace(part, changed_ms=max([part.changed_ms, *times]))
         if path.endswith(".php"):
             use = replace(use, loading=Loading.AT_ONCE)
-        self._add(replace(part, restore=restore), use.loading)
+        self._add(self._with_test(replace(part, restore=restore), use), use.loading)
+
+    def _with_test(self, part: Part, use: FoundFile) -> Part:
+        """Add the user who tests a restored file, or replace a test that root must not run by a risk."""
+        if "validate" not in part.restore:
+            return part
+        if use.validate == self._unsafe_check:
+            restore = {**part.restore, "validate": "[]"}
+            return replace(part, restore=restore, replacement_risks=(UNTESTED_CONFIGURATION,))
+        return replace(part, restore={**part.restore, "validate_as": format_users(use.validate_as)})
 
     def _read_section(self, path: str, section: str) -> None:
         file = self.paths.read(path)
@@ -499,6 +578,9 @@ def _use_of(part: Part) -> FoundFile:
     return FoundFile(
         validate=tuple(json.loads(part.restore.get("validate", "[]"))),
         activate=part.restore.get("activate", ""),
+        validate_as=parse_user(part.restore.get("validate_as", "")),
         # A file that was withheld stays withheld.
-        named_by=_NOBODY if part.format is ContentFormat.SECRET and not part.restore else 0,
+        chosen_by=NOBODY
+        if part.format is ContentFormat.SECRET and not part.restore
+        else parse_user(part.chosen_by),
     )

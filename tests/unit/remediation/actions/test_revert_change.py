@@ -20,6 +20,8 @@ from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
+from engine.remediation.restore import journal
+from tests.unit.remediation.restore.trees import commit
 
 APP = ServiceName("app")
 MAIN = """
@@ -278,3 +280,71 @@ async def test_a_checkout_is_reset_without_losing_uncommitted_edits(site, edited
     assert report.outcome is OutcomeKind(outcome), report.reason
     assert (repo / edited).read_text() == "work in progress"
     assert await site.current(APP) == states[0 if outcome == "done" else 1]
+
+
+class Killed(BaseException):
+    """Ends an undo without any of its error handling, as the end of its process does."""
+
+
+async def interrupt(site, monkeypatch, action):
+    """Run an undo until its first path is restored."""
+    apply = journal.apply_path_step
+
+    def apply_and_end(step):
+        apply(step)
+        raise Killed
+
+    with monkeypatch.context() as patch:
+        patch.setattr(journal, "apply_path_step", apply_and_end)
+        with pytest.raises(Killed):
+            await site.perform(action)
+
+
+async def test_an_interrupted_undo_is_finished_with_its_restart(site, monkeypatch):
+    healthy = await site.current(APP)
+    site.deploy("r2")
+    site.conf.write_text("bad\n")
+    await interrupt(site, monkeypatch, action := await site.undo_to(healthy))
+    assert await site.current(APP) not in (action.expected, healthy)
+
+    report = await site.perform(action)
+
+    assert report.outcome is OutcomeKind.DONE, report.reason
+    assert await site.starts(2) == ["one good r1", "one good r1"]
+
+
+async def test_a_reversal_restarts_a_service_that_loaded_half_of_the_undo(site, monkeypatch):
+    site.conf.write_text("syntax-error\n")
+    invalid = await site.current(APP)
+    site.deploy("r2")
+    site.conf.write_text("bad\n")
+    await interrupt(site, monkeypatch, action := await site.undo_to(invalid))
+    control = (sys.executable, "-m", "supervisor.supervisorctl", f"-sunix://{site.folder}/s.sock")
+    await asyncio.to_thread(subprocess.run, [*control, "restart", APP], check=True)
+    await site.starts(2)
+
+    report = await site.perform(action)
+
+    assert (report.outcome, "rejects the saved" in report.reason) == (OutcomeKind.NOT_DONE, True)
+    assert (await site.starts(3))[1:] == ["one syntax-error r2", "one bad r2"]
+
+
+@pytest.mark.skipif(not shutil.which("git"), reason="needs git")
+@pytest.mark.parametrize("is_deployed_since", [False, True])
+async def test_an_interrupted_reset_is_finished_unless_a_newer_commit_came(
+    site, monkeypatch, is_deployed_since
+):
+    (repo := site.folder / "repo").mkdir()
+    commit(repo, "echo 1 | tee a b")
+    healthy = await site.current(APP)
+    commit(repo, "echo 2 | tee a b")
+    await interrupt(site, monkeypatch, action := await site.undo_to(healthy))
+    if is_deployed_since:
+        commit(repo)
+    (repo / ".git/index.lock").touch()
+
+    report = await site.perform(action)
+
+    assert report.outcome is (OutcomeKind.UNKNOWN if is_deployed_since else OutcomeKind.DONE)
+    assert ("another commit" in report.reason) == is_deployed_since
+    assert site.git("status", "--porcelain") == ""

@@ -1,0 +1,211 @@
+"""Opens files, changes them and runs programs in a child process that has another user's ids.
+
+The kernel then decides what is permitted, including ACLs and the directories on the way. The user
+None stands for this process's own authority, which is all that a process other than root has.
+"""
+
+import errno
+import gc
+import os
+import pwd
+import select
+import selectors
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from engine.changes.access.users import User
+from engine.core.process.priority import normal_priority_hook
+
+CALL_TIMEOUT_S = 30.0
+"""The other user can stop the child process, so no wait for it is unlimited."""
+MAX_OUTPUT_BYTES = 64 << 20
+"""Enough for git's listing of half a million files."""
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_DYNAMIC_STATE = Path("/var/lib/private")
+"""Only root can enter this directory, but systemd mounts a dynamic user's part into the service."""
+
+
+def is_other(user: User | None) -> bool:
+    """Check whether acting as ``user`` takes a change of ids that this process can make."""
+    return user is not None and user.uid != 0 and os.geteuid() == 0
+
+
+def call_as(user: User | None, operation: Callable[[], object], directory: str = "/") -> None:
+    """Call ``operation`` as ``user``. It may only make system calls, because it runs after a fork.
+
+    Raises:
+        OSError: The operation failed or did not end in time.
+    """
+    if user is None or not is_other(user):
+        operation()
+        return
+    pid = os.fork()
+    if pid == 0:
+        code = errno.EIO
+        try:
+            gc.disable()
+            # A handler would pass the user's signals on to the parent's event loop.
+            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            os.chdir(directory)
+            _become(user)
+            operation()
+            code = 0
+        except OSError as error:
+            code = error.errno or errno.EIO
+        finally:
+            os._exit(code)
+    if code := _error_number(pid):
+        raise OSError(code, os.strerror(code))
+
+
+def may_read(user: User, real_path: str, inode: int) -> bool:
+    """Check whether ``user`` can reach and read the file that has ``inode``."""
+    return _holds(user, real_path, lambda it: it.stat().st_ino == inode and os.access(it, os.R_OK))
+
+
+def may_change(user: User, real_path: str) -> bool:
+    """Check whether ``user`` can write, replace or create a file."""
+
+    def is_changeable(path: Path) -> bool:
+        is_writable = not path.is_symlink() and os.access(path, os.W_OK)
+        return is_writable or may_replace(path.parent, path.name)
+
+    return _holds(user, real_path, is_changeable)
+
+
+def may_replace(directory: Path, name: str) -> bool:
+    """Check whether the calling process can replace or create an entry of a directory."""
+    if not os.access(directory, os.W_OK | os.X_OK):
+        return False
+    status = directory.stat()
+    if status.st_mode & 0o1000 and os.path.lexists(directory / name):
+        return os.geteuid() in (0, status.st_uid, (directory / name).lstat().st_uid)
+    return True
+
+
+def holds_for(user: User | None, condition: Callable[[], bool], directory: str = "/") -> bool:
+    """Check a condition as ``user``.
+
+    Raises:
+        OSError: There is no answer, for example because no process can be started.
+    """
+
+    def require() -> None:
+        with suppress(OSError):
+            if condition():
+                return
+        raise OSError(errno.EACCES, "Permission denied")
+
+    try:
+        call_as(user, require, directory)
+    except PermissionError:
+        return False
+    return True
+
+
+def run_as(
+    user: User | None,
+    argv: Sequence[str],
+    timeout_s: float,
+    *,
+    directory: str = "/",
+    variables: Mapping[str, str] | None = None,
+    stdin: bytes = b"",
+    umask: int = 0o022,
+) -> "subprocess.CompletedProcess[bytes]":
+    """Run a program as ``user``. It gets none of this process's variables.
+
+    Raises:
+        OSError: The program cannot be started, prints too much or did not end in time.
+    """
+    other = user if is_other(user) else None
+    try:
+        process = subprocess.Popen(
+            argv,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            cwd=directory,
+            env={**_variables_of(other), **(variables or {})},
+            umask=umask,
+            start_new_session=True,
+            preexec_fn=normal_priority_hook(partial(_become, other) if other else None),
+        )
+    except subprocess.SubprocessError:
+        raise PermissionError(errno.EPERM, "The user cannot be changed") from None
+    with process:
+        try:
+            output, errors = _exchange(process, stdin, timeout_s)
+            return subprocess.CompletedProcess(argv, process.wait(timeout_s), output, errors)
+        except subprocess.TimeoutExpired:
+            raise TimeoutError(f"{argv[0]} did not end within {timeout_s:g} s") from None
+        finally:
+            if process.returncode is None:
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def _become(user: User) -> None:
+    os.setgroups(user.groups)
+    os.setgid(user.gid)
+    os.setuid(user.uid)
+
+
+def _exchange(process: "subprocess.Popen[bytes]", stdin: bytes, timeout_s: float) -> list[bytes]:
+    """Send a program its input, and return its output and its errors within their size limit."""
+    assert process.stdin is not None
+    received = {it.fileno(): bytearray() for it in (process.stdout, process.stderr) if it}
+    deadline, unsent = time.monotonic() + timeout_s, memoryview(stdin)
+    with selectors.DefaultSelector() as selector:
+        selector.register(process.stdin, selectors.EVENT_WRITE)
+        for descriptor in received:
+            selector.register(descriptor, selectors.EVENT_READ)
+        while selector.get_map():
+            if (left_s := deadline - time.monotonic()) <= 0:
+                raise subprocess.TimeoutExpired(process.args, timeout_s)
+            for key, _ in selector.select(left_s):
+                if key.fd not in received:
+                    with suppress(BrokenPipeError):
+                        os.write(key.fd, unsent[: select.PIPE_BUF])
+                    if not (unsent := unsent[select.PIPE_BUF :]):
+                        selector.unregister(key.fd)
+                        process.stdin.close()
+                elif block := os.read(key.fd, 1 << 16):
+                    received[key.fd] += block
+                else:
+                    selector.unregister(key.fd)
+            if sum(map(len, received.values())) > MAX_OUTPUT_BYTES:
+                raise OSError(errno.EFBIG, "The program's output is too large")
+    return [bytes(it) for it in received.values()]
+
+
+def _holds(user: User, real_path: str, condition: Callable[[Path], bool]) -> bool:
+    path, start = Path(real_path), Path("/")
+    if is_other(user) and _DYNAMIC_STATE in path.parent.parents:
+        own = _DYNAMIC_STATE / path.relative_to(_DYNAMIC_STATE).parts[0]
+        if own.stat().st_uid == user.uid:
+            path, start = path.relative_to(own), own
+    return holds_for(user, lambda: condition(path), str(start))
+
+
+def _error_number(pid: int) -> int:
+    deadline, pause_s = time.monotonic() + CALL_TIMEOUT_S, 0.001
+    while not (result := os.waitpid(pid, os.WNOHANG))[0]:
+        if time.monotonic() > deadline:
+            os.kill(pid, signal.SIGKILL)
+        time.sleep(pause_s)
+        pause_s = min(pause_s * 1.5, 0.05)
+    code = os.waitstatus_to_exitcode(result[1])
+    return code if code >= 0 else errno.ETIMEDOUT
+
+
+def _variables_of(user: User | None) -> dict[str, str]:
+    found = {"PATH": SYSTEM_PATH if user else os.environ.get("PATH", SYSTEM_PATH), "LC_ALL": "C"}
+    with suppress(KeyError):
+        entry = pwd.getpwuid(user.uid if user else os.geteuid())
+        found |= {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
+    return found

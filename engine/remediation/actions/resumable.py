@@ -1,0 +1,20 @@
+"""The interface of a handler whose action has several steps and must not stay half done."""
+
+from abc import abstractmethod
+
+from engine.remediation.actions.handler import ActionHandler, ActionT
+from engine.remediation.orchestrators.action_context import ActionContext
+
+
+class ResumableHandler(ActionHandler[ActionT]):
+    """A handler that journals its steps."""
+
+    @abstractmethod
+    async def resume(self, action: ActionT, context: ActionContext) -> str:
+        """Finish or reverse an action that has begun. Return an empty string if it is finished.
+
+        Any other result says in which state the action has left the service.
+
+        Raises:
+            ActionRefusedError: The action was reversed completely.
+        """

@@ -1,0 +1,136 @@
+"""What the undo of a git checkout keeps, refuses and asks about."""
+
+import os
+import shutil
+import sqlite3
+from contextlib import closing, suppress
+
+import pytest
+from msgspec.structs import replace
+
+from engine.changes.undo_risks import undo_risks
+from engine.remediation.orchestrators.restorer import PartChange
+from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.remediation.restore.checkouts import CheckoutRestore
+from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot
+
+pytestmark = needs_git
+
+
+async def undo(current, saved):
+    await CheckoutRestore(PartChange(current, saved)).apply()
+
+
+async def assert_refused(root, current, saved, reason):
+    before = snapshot(root)
+    with pytest.raises(ActionRefusedError, match=reason):
+        await undo(current, saved)
+    assert snapshot(root) == before
+
+
+@pytest.mark.parametrize(
+    ("release", "afterwards", "reason"),
+    [
+        ("git rm -q --cached d/x; echo x >.gitignore", "echo live >d/x", "does not track"),
+        ("rm d/x; mkdir d/x; echo 2 >d/x/y", "echo live >d/x/upload", "does not track"),
+        ("rm -r d", "mkdir shared; ln -s shared d", "does not track"),
+        ("echo 2 >d/x", "git update-index --assume-unchanged d/x; echo 3 >d/x", "uncommitted"),
+        ("echo 2 >d/x", "echo 3 >d/x; git add d; echo 2 >d/x", "uncommitted"),
+        ("echo 2 >d/x", "touch .git/index.lock", "has not finished"),
+    ],
+)
+async def test_content_outside_the_commit_stops_the_undo(root, release, afterwards, reason):
+    saved, current = commit(root, "mkdir d; echo 1 >d/x"), commit(root, release)
+    shell(root, afterwards)
+    await assert_refused(root, current, saved, reason)
+
+
+async def test_committed_data_is_not_rewound(root):
+    saved, current = commit(root, "echo 1 >orders"), commit(root, "echo 2 >>orders")
+    with (root / "orders").open("a"):
+        await assert_refused(root, current, saved, "is writing to")
+    with closing(sqlite3.connect(root / "store")) as database:
+        database.execute("create table orders (id)")
+    await assert_refused(root, commit(root), saved, "SQLite database")
+
+
+@needs_root
+async def test_owners_modes_and_attributes_stay(root):
+    os.chown(root, UID, UID)
+    saved = commit(root, "echo 1 | tee a b; ln -s a link; mkdir d; echo 1 >d/x", UID)
+    shell(root, f"chmod 600 a; chown 0:{UID} b; chmod 660 b")
+    with suppress(OSError):
+        os.setxattr(root / "a", "user.note", b"kept")
+    before = snapshot(root)
+    await undo(commit(root, "echo 2 | tee a b; ln -sf b link; rm -r d", UID), saved)
+    assert snapshot(root) == before
+    assert shell(root, "git diff-files; git status -s; find .git -uid 0", UID) == ""
+
+
+@needs_root
+async def test_a_directory_that_the_owner_cannot_write_stops_the_undo_before_it_begins(root):
+    os.chown(root, UID, UID)
+    saved, current = (commit(root, f"mkdir -p d; echo {it} | tee a d/x", UID) for it in "12")
+    os.chown(root / "d", 0, 0)
+    await assert_refused(root, current, saved, "may not change")
+
+
+@needs_root
+async def test_a_filter_in_a_shared_repository_runs_as_the_service(root):
+    saved, current = commit(root, "echo 1 >a"), commit(root, "echo 2 >a")
+    shell(root, "git config filter.x.smudge 'id -u'; echo '* filter=x' >.git/info/attributes")
+    shell(root, f"chgrp -R {UID} .; chmod -R g+w .")
+    await assert_refused(root, current, saved, "other users can change")
+    await undo(replace(current, restore={**current.restore, "user": f"{UID}:{UID}"}), saved)
+    assert (root / "a").read_text() == f"{UID}\n"
+
+
+async def test_a_submodule_needs_approval_and_is_reset_too(root, tmp_path):
+    commit(tmp_path, "echo 1 >code")
+    saved = commit(root, f"git init -qb main; git submodule -q add {tmp_path} lib")
+    current = commit(root, "(cd lib; echo 2 >code; git commit -qam 2)")
+    assert undo_risks(current, saved) == ("submodules",)
+    await undo(current, saved)
+    assert shell(root, "cat lib/code; git status -s") == "1"
+
+
+@pytest.mark.parametrize(
+    ("release", "risks"),
+    [
+        ("echo 2 >web/app.js", ()),
+        ("mkdir build; echo 2 >build/tracked.sh", ()),
+        ("echo 2 >web/package-lock.json", ("lockfiles",)),
+        ("echo 2 >requirements.txt", ("lockfiles",)),
+        ("mkdir web/dist; echo 2 >web/dist/app.js", ("build-output",)),
+    ],
+)
+def test_what_does_not_return_with_the_commit_needs_approval(root, release, risks):
+    saved = commit(
+        root, "mkdir web; touch web/package.json web/package-lock.json; echo dist >.gitignore"
+    )
+    assert undo_risks(commit(root, release), saved) == risks
+
+
+@pytest.mark.skipif(not shutil.which("git-lfs"), reason="needs git-lfs")
+async def test_an_lfs_file_gets_its_content_and_never_its_pointer(root):
+    saved = commit(root, "git init -qb main; git lfs install --local; git lfs track a; echo 1 >a")
+    current = commit(root, "echo 2 >a")
+    await undo(current, saved)
+    assert (root / "a").read_text() == "1\n"
+    shell(root, "git lfs install --local --skip-smudge")
+    await assert_refused(root, saved, current, "LFS pointer")
+
+
+async def test_a_sparse_checkout_stays_sparse(root):
+    saved, current = (commit(root, f"mkdir -p a b; echo {it} | tee a/x b/x") for it in "12")
+    shell(root, "git sparse-checkout set a")
+    await undo(current, saved)
+    assert shell(root, "cat */x; git status -s") == "1"
+
+
+async def test_a_reftable_checkout_has_releases(root):
+    if shell(root, "git init -qb main --ref-format=reftable 2>/dev/null || echo unsupported"):
+        pytest.skip("needs git 2.45")
+    saved = commit(root, "echo 1 >a")
+    await undo(commit(root, "echo 2 >a"), saved)
+    assert shell(root, "cat a; git status -sb") == "1\n## main"
