@@ -6,11 +6,11 @@ from typing import NamedTuple
 from engine.changes.observer import Part
 
 BUILD_OUTPUT = "build-output"
-CONTAINER_FILES = "container-files"
 DATA_STORE_VERSION = "data-store-version"
 LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
 SUBMODULES = "submodules"
+UNCOMPARED_RELEASE = "uncompared-release"
 UNTESTED_CONFIGURATION = "untested-configuration"
 WEAKER_PROTECTION = "weaker-protection"
 
@@ -24,10 +24,6 @@ _WORDING = {
     BUILD_OUTPUT: _Wording(
         "the checkout has build output that the undo does not rebuild",
         "Run the build again afterwards, or the service may keep running the newer code.",
-    ),
-    CONTAINER_FILES: _Wording(
-        "the container has written files outside its volumes",
-        "The container that replaces it does not have these files.",
     ),
     DATA_STORE_VERSION: _Wording(
         "the undo changes the version of a data store",
@@ -44,6 +40,10 @@ _WORDING = {
     SUBMODULES: _Wording(
         "the undo changes a git submodule",
         "Its files are reset too, but nothing that was built or installed from them.",
+    ),
+    UNCOMPARED_RELEASE: _Wording(
+        "the lockfiles and submodules of the two releases could not be compared",
+        "If they differ, install the dependencies again afterwards.",
     ),
     UNTESTED_CONFIGURATION: _Wording(
         "the restored configuration cannot be tested first",
@@ -65,6 +65,10 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
     if current is not None and saved is not None:
         now, then = current.fingerprints, saved.fingerprints
         found |= {it for it in {*now, *then} if now.get(it, "") != then.get(it, "")}
+        if unread := {
+            it for it in found & {LOCKFILES, SUBMODULES} if it not in now or it not in then
+        }:
+            found = found - unread | {UNCOMPARED_RELEASE}
         if _widens_access(current, saved):
             found.add(WEAKER_PROTECTION)
     return tuple(sorted(found))

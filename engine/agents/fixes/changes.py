@@ -12,7 +12,7 @@ from engine.agents.changes.other_causes import SIMULTANEOUS_MS
 from engine.agents.direct_causes import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
-from engine.changes.undo_risks import merged_risks
+from engine.changes.undo_risks import DATA_STORE_VERSION, merged_risks
 from engine.changes.verdicts.blame import Standing, Suspicion
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
@@ -134,6 +134,10 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
         and isinstance(agreed.record, ChangeObserved)
         and _is_justified(blamed, view)
         and not _has_migration(blamed.service, [agreed.record], view)
+        and (
+            view.machine.law.catalogue.fold >= RISKS_FORMAT
+            or not _data_risks([agreed.record], view)
+        )
         and not any(
             isinstance(it.record, ChangeObserved)
             and (it.record.replaces_secret or it.record.undo_risks)
@@ -246,7 +250,9 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     restores_secret = bool(state.secrets_restored_by(restored)) or any(
         it.replaces_secret for it in undone
     )
-    risks = merged_risks((state.risks_of(restored), *(it.undo_risks for it in undone)))
+    risks = merged_risks(
+        (state.risks_of(restored), _data_risks(undone, view), *(it.undo_risks for it in undone))
+    )
     if risks and view.machine.law.catalogue.fold < RISKS_FORMAT:
         return None  # This ledger cannot make the plan wait for an approval.
     return RevertChange(
@@ -258,6 +264,13 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         restores_secret,
         risks,
     )
+
+
+def _data_risks(undone: Sequence[ChangeObserved], view: IncidentView) -> tuple[str, ...]:
+    """Return the risk of giving a stateful service an earlier release, however it is deployed."""
+    spec = view.machine.manifest.spec(undone[0].service)
+    has_release = any(it.kind in (ChangeKind.RELEASE, ChangeKind.HELM) for it in undone)
+    return (DATA_STORE_VERSION,) if has_release and spec is not None and spec.stateful else ()
 
 
 def _may_undo(change: Digest, deployment: Suspicion, view: IncidentView) -> bool:

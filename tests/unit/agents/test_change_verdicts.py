@@ -357,6 +357,16 @@ def test_an_undo_with_a_risk_needs_approval_and_says_why(risk: str, warning: str
     assert warning in plan_warning(plan, site.windows[0], site.now_ms)
 
 
+def test_an_earlier_release_of_a_data_store_needs_approval() -> None:
+    site = DeployedSite()
+    site.deploy(service=DB)
+    site.crash(DB)
+    site.run_until(lambda: undos(site), 120)
+    assert [it.risks for it in undos(site) if isinstance(it, RevertChange)] == [
+        ("data-store-version",)
+    ]
+
+
 def test_format_4_judges_a_risky_change_but_leaves_its_undo_to_people() -> None:
     site = DeployedSite(catalogue=[it for it in RELEASED if it.fold == 4][-1])
     site.undo_risks = ("lockfiles",)

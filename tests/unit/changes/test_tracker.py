@@ -343,7 +343,7 @@ def test_an_untouched_file_that_may_no_longer_be_copied_is_no_change(machine: Ma
 
 
 def test_the_risks_of_a_state_follow_the_current_part(machine: Machine) -> None:
-    machine.read(release("1"))
+    machine.read(release("1", fingerprints={"lockfiles": ""}))
     (change,) = machine.read(second := release("2", fingerprints={"lockfiles": "a"}))
     earlier = record(change).old
     assert record(change).undo_risks == ("lockfiles",)

@@ -8,7 +8,9 @@ import os
 import posixpath
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from itertools import islice
+from pathlib import Path
 
 from engine.changes.access.as_user import is_other
 from engine.changes.access.users import User, controller_of
@@ -16,10 +18,11 @@ from engine.changes.host.launch import Launch, expand_words, parse_variables
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory
 from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.checks.host.read import proc
+from engine.changes.store.program_copies import open_program
 
 MAX_PATHS = 256
 """Maximum number of paths that are taken from one command, file or script."""
+MAX_SCRIPT_BYTES = 32 << 10
 _WORD = re.compile(r"""[^\s"'`=:,;()<>|&]+""")
 
 
@@ -60,8 +63,7 @@ class PathOrigins:
         started = _paths_in((word for it in commands for word in it), directory)
         self.add(started, self.author_of(variable_files) or author)
         for script in (it for it in started if it.endswith(".sh") or os.access(it, os.X_OK)):
-            text = proc.read_regular(os.path.realpath(script))
-            if script.endswith(".sh") or text.startswith("#!"):
+            if text := _script_text(script):
                 lines = [it for it in text.splitlines() if "/" in it and not it.startswith("#")]
                 expanded = expand_words(lines, parse_variables(text))
                 own = posixpath.dirname(script)
@@ -84,6 +86,16 @@ class PathOrigins:
             if is_within(it, path) or (is_within(path, it) and is_application_directory(it))
         ]
         return None if None in authors else next(iter(authors), self._user)
+
+
+def _script_text(path: str) -> str:
+    """Return the start of a script, or "" for any other file."""
+    with suppress(OSError):
+        if Path(path).is_file():
+            with open_program(os.path.realpath(path)) as file:
+                if (start := file.read(2)) == b"#!" or path.endswith(".sh"):
+                    return (start + file.read(MAX_SCRIPT_BYTES)).decode(errors="replace")
+    return ""
 
 
 def _paths_in(texts: Iterable[str], directory: str) -> list[str]:

@@ -12,7 +12,7 @@ from engine.changes.host.references import is_within
 from engine.changes.observer import Part
 from engine.changes.read.host import git
 from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.changes.undo_risks import BUILD_OUTPUT, LOCKFILES, SUBMODULES
+from engine.changes.undo_risks import BUILD_OUTPUT, LOCKFILES, SUBMODULES, UNCOMPARED_RELEASE
 
 MAX_PROJECTS = 16
 """Maximum number of directories of one checkout in which build output is looked for."""
@@ -33,7 +33,7 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
     if earlier and earlier.content == part.content and "builds" in earlier.restore:
         fingerprints, builds = earlier.fingerprints, earlier.restore["builds"]
     elif (rows := git.list_commit(part.name, commit)) is None:
-        return replace(part, fingerprints=dict.fromkeys((LOCKFILES, SUBMODULES), commit))
+        return replace(part, fingerprints={UNCOMPARED_RELEASE: commit})
     else:
         files = {it.partition("\t")[2]: os.fsencode(it) for it in rows}
         fingerprints = {
@@ -57,7 +57,7 @@ def release_fingerprints(release: str, paths: WatchedPaths) -> dict[str, str]:
     installed = filter(os.path.isdir, (f"{real}/{it}" for it in _DEPENDENCY_DIRECTORIES))
     places = [os.path.realpath(it) for it in installed]
     if places and all(is_within(it, real) for it in places):
-        return {}
+        return {LOCKFILES: ""}
     files = (paths.read(f"{real}/{it}") for it in paths.names(real) if _LOCKFILE.search(it))
     return {LOCKFILES: _digest(it.data for it in files if it)}
 

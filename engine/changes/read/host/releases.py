@@ -112,6 +112,8 @@ def checkout_part(
         step = git.CommitRange(earlier.author, earlier.details, earlier.has_migration)
     else:
         step = git.describe_range(checkout, old, head.commit)
+    # Unlike git reset, this command refuses to overwrite an ignored file such as a database.
+    switch = ("checkout", "--no-overwrite-ignore", *(("-B", head.branch) if head.branch else ()))
     part = Part(
         service=service,
         kind=ChangeKind.RELEASE,
@@ -122,7 +124,7 @@ def checkout_part(
         changed_ms=head.changed_ms,
         restore={"checkout": checkout, "commit": head.commit, "branch": head.branch},
         is_read_only=not all(os.access(it, os.W_OK) for it in (checkout, f"{checkout}/.git")),
-        undo_command=shlex.join(("git", "-C", checkout, "reset", "--keep", head.commit)),
+        undo_command=shlex.join(("git", "-C", checkout, *switch, head.commit)),
         details=step.details,
         has_migration=step.has_migration,
     )

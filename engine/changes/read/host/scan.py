@@ -443,6 +443,15 @@ class ServiceScan:
                     self._read_file(part.name, part.kind, use, checkouts)
         if definition.section:
             self._read_section(definition.files[0], definition.section)
+        self._permit_aliases()
+
+    def _permit_aliases(self) -> None:
+        """Keep a file that root has named restorable, although a user's link leads to it too."""
+        files = [it for it in self._parts.values() if "file" in it[0].restore]
+        named = {it.restore["file"] for it, _ in files if not (it.chosen_by or it.is_read_only)}
+        for part, loading in files:
+            if part.restore["file"] in named:
+                self._parts[part.key] = (replace(part, chosen_by="", is_read_only=False), loading)
 
     def _is_created(self, key: PartKey, use: FoundFile) -> bool:
         """Check whether a file has appeared since the last scan, rather than only been discovered."""

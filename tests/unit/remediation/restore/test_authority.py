@@ -1,5 +1,6 @@
 """Root reads, writes and runs nothing for a service that the service's user could not."""
 
+import asyncio
 import os
 import struct
 import subprocess
@@ -7,7 +8,10 @@ import subprocess
 import pytest
 
 from engine.changes.access.users import ACL_ATTRIBUTE
+from engine.checks.collector import ServiceFiles, ServiceTarget
+from engine.remediation.actions.reloading import Reload
 from engine.remediation.orchestrators.restorer import PartChange
+from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import passes_test, validate
@@ -85,6 +89,15 @@ def test_a_private_file_that_root_names_is_restored_with_its_acl(machine, tmp_pa
     assert (snapshot(machine.root), change.part.is_read_only) == (before, False)
 
 
+def test_a_link_of_the_user_does_not_block_the_undo_of_a_file_that_root_names(machine):
+    machine.write("etc/shop.env", "A=1\n")
+    shell(machine.root, "ln -s ../etc/shop.env app/.env", UID)
+    start(machine)
+    assert machine.part("app/.env").is_read_only
+    machine.unit("ExecStart=/bin/sh", "EnvironmentFile=ROOT/etc/shop.env")
+    assert not machine.part("app/.env").is_read_only
+
+
 def test_a_directory_that_is_swapped_for_a_link_redirects_no_write(machine, tmp_path):
     shell(machine.root, "mkdir app/conf; echo 1 >app/conf/a.conf", UID)
     machine.unit("ExecStart=/bin/shop --config ROOT/app/conf/a.conf")
@@ -109,6 +122,18 @@ def test_a_server_is_tested_as_its_observed_user_also_after_it_has_crashed(serve
     server.stop()
     validate([edit(server, "etc/Caddyfile")], [], 60)
     assert shell(server.root, "cat app/ran-as") == f"{UID} {UID} {UID + 1}"
+
+
+async def test_the_test_before_a_certificate_reload_runs_as_the_server(server):
+    shell(server.root, "cp $(command -v sleep) nginx")
+    argv = (server.root / "nginx", "600")
+    server.process = await asyncio.to_thread(
+        subprocess.Popen, argv, user=UID, group=UID, extra_groups=[]
+    )
+    target = ServiceTarget(name="shop", pids=(server.process.pid,))
+    files = ServiceFiles(validate=(f"{server.root}/app/caddy",))
+    await Reload(Supervisord(f"{server.root}/s.sock", "shop"), target, files).check()
+    assert shell(server.root, "cat app/ran-as") == f"{UID} {UID}"
 
 
 def test_root_runs_no_test_that_another_user_can_change(server):

@@ -45,6 +45,20 @@ async def test_content_outside_the_commit_stops_the_undo(root, release, afterwar
     await assert_refused(root, current, saved, reason)
 
 
+def test_the_command_for_people_spares_an_ignored_file_too(root):
+    saved = commit(root, "echo empty >data")
+    commit(root, "git rm -q --cached data; echo data >.gitignore; echo live >data")
+    assert shell(root, f"{saved.undo_command} || true; cat data") == "live"
+    assert (
+        shell(root, f"rm data; {saved.undo_command}; cat data; git status -sb") == "empty\n## main"
+    )
+
+
+def test_a_state_that_was_saved_without_its_lockfiles_is_not_claimed_to_differ(root):
+    saved = replace(commit(root, "echo 1 >yarn.lock"), fingerprints={})
+    assert undo_risks(commit(root), saved) == ("uncompared-release",)
+
+
 async def test_committed_data_is_not_rewound(root):
     saved, current = commit(root, "echo 1 >orders"), commit(root, "echo 2 >>orders")
     with (root / "orders").open("a"):
