@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from engine.cli.doctor_databases import database_rights
+from engine.cli.doctor_isolation import isolation_findings
 from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
@@ -14,9 +15,11 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
+from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.core.types import AgentId, AuthorId
 from engine.incidents.postmortem.escaping import plain
+from engine.server.actuator_status import wait_for_actuator
 from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
 from engine.server.nodes.enrolment import server_at
 from engine.server.notifier_client import notify_settings_of
@@ -28,6 +31,8 @@ from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
 REDUNDANT_BUS_SERVERS = 3
 """Number of bus servers needed to tolerate the loss of any one."""
+ACTUATOR_WAIT_S = 5.0
+"""Time that the actuator gets to enter an epoch that has just begun."""
 STATUSES = {
     Health.OK: DoctorStatus.OK,
     Health.WARN: DoctorStatus.WARN,
@@ -65,7 +70,8 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from ledger_faults(state.notices)
     yield from _swarm(state)
     yield from _single_points_of_failure(state, paths)
-    yield from _actuator(paths)
+    yield from (_with_release(it, paths, state) for it in _actuator(paths))
+    yield from isolation_findings(paths)
     yield from database_rights(paths)
     yield from node_findings(state)
     yield _check_notifications(paths)
@@ -231,6 +237,17 @@ def _actuator(paths: DataPaths) -> Iterator[DoctorFinding]:
         yield DoctorFinding(
             "actuator", DoctorStatus.MISSING, "not running: no fix can be executed", log
         )
+
+
+def _with_release(running: DoctorFinding, paths: DataPaths, state: ScreenState) -> DoctorFinding:
+    """Return the finding about a running actuator, or a worse one if its code or epoch is outdated."""
+    if running.status is not DoctorStatus.OK or state.swarm is None:
+        return running
+    waiting = wait_for_actuator(paths, version_running(), state.swarm.epoch, ACTUATOR_WAIT_S)
+    if not (problem := asyncio.run(waiting)):
+        return running
+    detail = f"{problem}: it may refuse fixes"
+    return DoctorFinding("actuator", DoctorStatus.MISSING, detail, f"{COMMAND} admin upgrade")
 
 
 def _check_notifications(paths: DataPaths) -> DoctorFinding:

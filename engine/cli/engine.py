@@ -1,6 +1,7 @@
 """``serve engine``: runs the message bus, agents, actuator and ledger without a UI."""
 
 import argparse
+import asyncio
 import os
 import pwd
 import shlex
@@ -20,7 +21,8 @@ from engine.cli.component import (
 from engine.cli.instance_config import data_dir_for, pending_settings
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.config.loader import prepare, settings_of
-from engine.consensus.cluster.bootstrap import agent_roster, publish_key
+from engine.consensus.cluster.bootstrap import agent_roster, bootstrap_cluster, publish_key
+from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -33,8 +35,14 @@ from engine.core.process.release import release_running, restart_if_requested
 from engine.core.process.terminal import ends_with_terminal
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
-from engine.server.data_dir.ownership import give_to_engine_user
-from engine.server.start import OPERATOR, DistributedSetup, run_engine
+from engine.server.data_dir.ownership import (
+    close_to_other_users,
+    give_to_engine_user,
+    isolate,
+    reclaim_ownership,
+)
+from engine.server.isolation.processes import IsolatedProcesses
+from engine.server.start import OPERATOR, DistributedSetup, run_engine, start_launcher
 from engine.stream import local_instances
 from engine.stream.remote_listener import request_remote_listener
 
@@ -139,6 +147,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     parser.add_argument(
+        "--isolate",
+        action="store_true",
+        help=(
+            "give each agent and the web server a system user of its own; needs root. Use it "
+            "first with --owner, and then with --data-dir and '--external actuator'"
+        ),
+    )
+    parser.add_argument(
         "--operator",
         type=_operator,
         action="append",
@@ -177,9 +193,10 @@ def _operator(text: str) -> tuple[AuthorId, bytes]:
 
 def run(args: argparse.Namespace) -> int:
     """Run the engine until standard input closes."""
-    paths, size = _prepare_instance(args)
     if args.hand_to is not None:
-        return _change_owner(args, paths)
+        return _change_owner(args)
+    isolated = _give_up_root(args) if getattr(args, "isolate", False) else None
+    paths, size = _prepare_instance(args)
     prioritize(paths)
     host, port = args.listen
     certificate, key = args.tls_certificate, args.tls_key
@@ -200,7 +217,9 @@ def run(args: argparse.Namespace) -> int:
     else:
         # main.py injects both, so the engine does not depend on cloud or fault-injection code.
         deployer, drills = args.make_deployer(), args.make_drills(paths)
-        engine = run_engine(paths, size, args.elsewhere, listen, deployer, drills)
+        engine = run_engine(
+            paths, size, args.elsewhere, listen, deployer, drills, isolated=isolated
+        )
     release_running()  # Record the running release before another one can be installed.
     registration = _register(args, paths)
     try:
@@ -208,7 +227,8 @@ def run(args: argparse.Namespace) -> int:
     finally:
         if registration is not None:
             registration.unlink(missing_ok=True)
-    restart_if_requested()
+    if isolated is None:  # Otherwise the service manager restarts the engine, as root.
+        restart_if_requested()
     return code
 
 
@@ -244,6 +264,8 @@ def _lock_data_dir(paths: DataPaths) -> None:
     """
     paths.make_private(paths.engine)
     if try_lock(paths.engine):
+        if os.geteuid() == 0:
+            reclaim_ownership(paths)  # Root's processes must not work in other users' directories.
         return
     pid = lock_holder_pid(paths.engine)
     raise CommandError(
@@ -253,7 +275,19 @@ def _lock_data_dir(paths: DataPaths) -> None:
     )
 
 
-def _change_owner(args: argparse.Namespace, paths: DataPaths) -> int:
+def _give_up_root(args: argparse.Namespace) -> IsolatedProcesses:
+    is_prepared = args.run_dir is not None and DataPaths(args.run_dir).is_isolated
+    if os.geteuid() or args.config or not is_prepared or ACTUATOR not in args.elsewhere:
+        raise CommandError(
+            "--isolate needs root, '--external actuator' and a --data-dir that was prepared with "
+            "'--config FILE --owner USER --isolate'",
+            exit_code=2,
+        )
+    args.run_dir = args.run_dir.absolute()
+    return start_launcher(DataPaths(args.run_dir))
+
+
+def _change_owner(args: argparse.Namespace) -> int:
     try:
         account = pwd.getpwnam(args.hand_to)
     except KeyError:
@@ -262,8 +296,29 @@ def _change_owner(args: argparse.Namespace, paths: DataPaths) -> int:
         ) from None
     if args.config is None or os.geteuid():
         raise CommandError("--owner needs --config and must run as root", exit_code=2)
-    give_to_engine_user(paths, account.pw_uid, account.pw_gid)
+    paths = DataPaths(args.run_dir or data_dir_for(args.config))
+    isolates = getattr(args, "isolate", False)
+    if paths.is_isolated and not isolates:
+        reclaim_ownership(paths)
+    close_to_other_users(paths)
+    paths, size = _prepare_instance(args)
+    if not isolates:
+        give_to_engine_user(paths, account.pw_uid, account.pw_gid)
+        return 0
+    if not (paths.genesis.exists() or (paths.actuator / paths.genesis.name).exists()):
+        _bootstrap_as_root(paths, size)
+    isolate(paths, account.pw_uid, account.pw_gid)
     return 0
+
+
+def _bootstrap_as_root(paths: DataPaths, size: int) -> None:
+    """Create all keys and the genesis, so that no unprivileged process chooses the members."""
+    homes = {AuthorId(agent): paths.agent(agent) for agent, _ in agent_roster(size)}
+    for author, home in (homes | {ACTUATOR: paths.actuator}).items():
+        paths.make_private(home)
+        publish_key(paths, author, Ed25519Signer.load_or_create(home / "key"))
+    name = read_manifest(paths.manifest).name
+    asyncio.run(bootstrap_cluster(paths, name, size, [OPERATOR], with_probe=False))
 
 
 def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
@@ -294,7 +349,8 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
         paths = DataPaths(root, private_dir_of(args)).make()
         if not args.bus and args.hand_to is None:
             _lock_data_dir(paths)  # Lock before rewriting its files.
-        notes = list(pending_settings(paths, args.config).lines(args.config))
+        # With --owner, root would have to open the ledger of the engine's user.
+        notes = [] if args.hand_to else [*pending_settings(paths, args.config).lines(args.config)]
         settings = prepare(args.config, paths)
         if not args.operator:
             publish_key(paths, OPERATOR, Ed25519Signer.load_or_create(paths.operator_key))

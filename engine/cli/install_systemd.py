@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 from engine.cli import CommandError
 from engine.cli.apply_settings import apply_fleet_if_changed
+from engine.cli.doctor_isolation import replaceable_files
+from engine.cli.installed_units import ACTUATOR_SUFFIX, InstalledUnits, with_isolation
 from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
 from engine.cli.program import PACKAGE
@@ -26,7 +28,7 @@ from engine.cli.unit_files import (
     mounts_for,
     unit_text,
 )
-from engine.cli.unit_paths import SYSTEM, engine_unit_path, user_unit_dir
+from engine.cli.unit_paths import SYSTEM, engine_unit_path, node_unit_path, user_unit_dir
 from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
@@ -34,9 +36,19 @@ from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
 from engine.server.agent_replacement import MAIN
 from engine.server.data_dir.ownership import reclaim_ownership
+from engine.server.isolation.accounts import remove_process_users, user_name
 from engine.stream import local_instances
 
-__all__ = ["BOOTED", "install_node", "install_units", "remove", "uninstall_node", "unit_text"]
+__all__ = [
+    "BOOTED",
+    "install_node",
+    "install_units",
+    "node_unit_path",
+    "remove",
+    "restart_units",
+    "uninstall_node",
+    "unit_text",
+]
 
 BOOTED = Path("/run/systemd/system")
 """This directory exists if the machine was booted with systemd. See sd_booted(3)."""
@@ -45,7 +57,7 @@ INHERITED_VARIABLES = ("XDG_STATE_HOME", "KUBECONFIG", "DOCKER_HOST", "DOCKER_CO
 SEARCH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 TOOLS = ("kubectl", "docker", "systemctl")
 TIMEOUT_S = 60
-ACTUATOR = "-actuator.service"
+ACTUATOR = ACTUATOR_SUFFIX
 
 
 class Unit(NamedTuple):
@@ -67,7 +79,9 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     for unit in units:
         print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
     new_user = is_root and not _has_user()
-    more = f"the unprivileged system user {USER} and " if new_user else ""
+    more = f"unprivileged system users ({USER}, {user_name(paths, '*')}) and " if is_root else ""
+    for finding in replaceable_files([MAIN, Path(sys.executable), config]) if is_root else ():
+        print(f"warning: {finding.detail}; {finding.mend}")
     if not questions.agreed(
         f"Create {more}this service, and start it now and at every boot?", default=True
     ):
@@ -76,11 +90,18 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     mode = () if is_root else ("--user",)
     main = units[0].file
     if main.exists():
-        _systemctl(*mode, "stop", main.name)
+        _systemctl(*mode, "stop", *(it.file.name for it in units if it.file.exists()))
     if any(Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()):
         raise CommandError("an engine is already running in another terminal. Stop it first")
     if new_user:
-        _run("useradd", "--system", "--no-create-home", "--shell=/usr/sbin/nologin", USER)
+        _run(
+            "useradd",
+            "--system",
+            "--user-group",
+            "--no-create-home",
+            "--shell=/usr/sbin/nologin",
+            USER,
+        )
     if is_root:
         paths.make()  # A directory must exist before it can be bind-mounted into the unit.
     paths.stream_address.unlink(missing_ok=True)
@@ -105,6 +126,22 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
         f"browser: {COMMAND} web; to uninstall: {COMMAND} admin uninstall {config}"
     )
     return 0
+
+
+def restart_units(units: InstalledUnits, paths: DataPaths) -> None:
+    """Restart the engine and the actuator, after converting units that an earlier release wrote.
+
+    Raises:
+        CommandError: ``systemctl`` fails, or the engine does not start.
+    """
+    for file in (units.engine, units.actuator):
+        replace_file(file, with_isolation(file.read_text()), mode=file.stat().st_mode & 0o777)
+    _systemctl("daemon-reload")
+    paths.stream_address.unlink(missing_ok=True)
+    # One job, which systemd completes even if this command is interrupted.
+    names = units.engine.name, units.actuator.name
+    _run("systemctl", "--no-ask-password", "restart", *names, timeout_s=None)
+    _wait_until_up(paths, units.engine.name, ())
 
 
 def install_node(folder: Path, questions: TerminalPrompter) -> int:
@@ -158,12 +195,9 @@ def uninstall_node(folder: Path) -> bool:
         unit.unlink()
         _systemctl(*mode, "daemon-reload")
         print(f"stopped and removed {unit}")
+        if not mode:
+            _remove_users(DataPaths(folder))
     return bool(there)
-
-
-def node_unit_path(folder: Path, units: Path) -> Path:
-    """Return the path of a node's systemd unit file, given the node's data directory and the unit directory."""
-    return units / f"{PACKAGE}-place-{folder.name}.service"
 
 
 def _user_unit(config: Path) -> Unit:
@@ -183,12 +217,21 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     logs = [Path(log.path).parent for log in settings.log if log.path]
     needed = [Path(sys.prefix), Path(sys.base_prefix), MAIN.parent, *logs]
     groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
-    prepare = (*ours, "engine", "--config", str(config.absolute()), *run, "--hand-to", USER)
+    prepare = (
+        *ours,
+        "engine",
+        "--config",
+        str(config.absolute()),
+        *run,
+        "--hand-to",
+        USER,
+        "--isolate",
+    )
     # Register the instance in the state directory where commands look for it.
     places = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
     # Only the actuator gets the variables that point to credentials for fixes.
     for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
-    watching = (*ours, "engine", *run, "--elsewhere", "actuator")
+    watching = (*ours, "engine", *run, "--elsewhere", "actuator", "--isolate")
     seen = mounts_for(needed, [paths.root])
     mending = (*ours, "actuator", *run, "--register")
     return [
@@ -287,8 +330,18 @@ def remove(config: Path) -> bool:
             print(f"stopped and removed {file}")
         _systemctl(*mode, "daemon-reload")
         if not mode:
-            reclaim_ownership(DataPaths(data_dir_for(config)))
-    if there and os.geteuid() == 0 and _has_user() and not [*SYSTEM.glob(f"{PACKAGE}*{ACTUATOR}")]:
+            _remove_users(DataPaths(data_dir_for(config)))
+    return bool(there)
+
+
+def _remove_users(paths: DataPaths) -> None:
+    """Give an uninstalled instance's files back to root, and delete the users that nothing needs."""
+    reclaim_ownership(paths)
+    try:
+        if names := remove_process_users(paths):
+            print(f"removed the users {', '.join(names)}")
+    except OSError as error:
+        raise CommandError(str(error)) from None
+    if os.geteuid() == 0 and _has_user() and not [*SYSTEM.glob(f"{PACKAGE}*.service")]:
         _run("userdel", USER)
         print(f"removed the user {USER}")
-    return bool(there)

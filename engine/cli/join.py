@@ -10,6 +10,7 @@ from engine.cli.component import run_component
 from engine.cli.connect import add_discovery_arguments
 from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
+from engine.cli.unit_paths import SYSTEM, node_unit_path
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
@@ -18,6 +19,8 @@ from engine.core.process.instance_lock import is_locked
 from engine.core.process.logging_setup import log_plain_text
 from engine.core.process.priority import raise_priority
 from engine.server.agent_replacement import MAIN
+from engine.server.data_dir.ownership import isolate
+from engine.server.isolation.accounts import ENGINE_USER, ensure_user
 from engine.server.nodes.directories import local_node_dirs
 from engine.server.nodes.join_token_text import is_token
 from engine.server.nodes.membership import BUS_NEEDS_PERMISSION, NodeCredentials
@@ -254,6 +257,8 @@ def _run_node(papers: NodeCredentials) -> int:
         return run_component(run_monitor_node(papers.paths, watching))
     from engine.server.nodes.process import run_node
 
+    if os.geteuid() == 0 and node_unit_path(papers.paths.root, SYSTEM).exists():
+        isolate(papers.paths, 0, ensure_user(ENGINE_USER).pw_gid)
     print(
         f"running as node {papers.known.person} of {papers.paths.root.name}. Ctrl-C stops "
         "the node, and the services on this machine are then not monitored",

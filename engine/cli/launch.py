@@ -21,6 +21,7 @@ from engine.config.loader import read_settings
 from engine.consensus.cluster.bootstrap import wait_for_file
 from engine.consensus.cluster.policy import automation_for, write_rules
 from engine.core.installation import COMMAND
+from engine.core.io.shared_files import open_descriptor, read_file
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -173,7 +174,9 @@ async def _start_engine(
     print(starting_line(config), flush=True)
     paths.make()
     paths.stream_address.unlink(missing_ok=True)
-    with _log(paths).open("ab") as output:
+    with open(
+        _log(paths), "ab", opener=lambda _, flags: open_descriptor(_log(paths), flags)
+    ) as output:
         engine = await asyncio.create_subprocess_exec(
             *(sys.executable, str(MAIN), "engine", "--config", str(config)),
             stdin=asyncio.subprocess.PIPE,
@@ -208,7 +211,7 @@ def _how_it_ended(engine: asyncio.subprocess.Process | None, paths: DataPaths) -
 
 
 def _last_log_line(paths: DataPaths) -> str:
-    said = _log(paths).read_text(errors="replace").strip().splitlines()
+    said = read_file(_log(paths)).decode(errors="replace").strip().splitlines()
     return f"{format_log_line(said[-1]) if said else 'its log is empty'}; see {_log(paths)}"
 
 

@@ -63,7 +63,7 @@ async def move_agents(paths: DataPaths, moves: Mapping[AgentId, str]) -> None:
         record = partial(_record_move, paths, asking, standing, agent, place)
         where = f"on {place}" if place else "on this host"
         advice = (
-            f"see agents/{agent}*.err in the data directory {where}. The agent continues "
+            f"see */{agent}*.err in the data directory {where}. The agent continues "
             "to start in the background; repeat this command to continue"
         )
         watch = SuccessorMonitor(partial(_cpu_s, paths, agent, place), advice, record)

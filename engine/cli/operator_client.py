@@ -85,7 +85,7 @@ class OperatorClient:
         try:
             answer = parse_reply(await send_freeze_command(self._where.swarm_socket, signed))
         except (OSError, TimeoutError):
-            root = self._where.swarm_socket.parent
+            root = self._where.private
             raise CommandError(
                 f"the engine of {root} does not respond. Check that it is running"
             ) from None

@@ -30,6 +30,7 @@ from engine.consensus.cluster.operator_requests import (
     SubmitChangeRequest,
 )
 from engine.core.paths import DataPaths
+from engine.core.signing import Ed25519Signer
 from engine.core.types import AgentId
 from engine.stream.commands import fingerprint
 
@@ -104,6 +105,7 @@ class AgentReplacementRequest:
         self._within_s = within_s
         generation = self._generation = await self._start_successor()
         claimed = await self._claim(generation)
+        self._check_origin(claimed, generation)
         before = await self._standing()
         if before.public_key != claimed.public_key:
             self._tell(
@@ -126,6 +128,16 @@ class AgentReplacementRequest:
             return self._start()
         answer = await self._asking.ask(StartSuccessorRequest(*self._asking.wished(), self._agent))
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
+
+    def _check_origin(self, claimed: SuccessorClaim, generation: int) -> None:
+        """Check that the engine, which passes on an isolated agent's claim, has not swapped the key."""
+        if self._start is None and self._paths.is_isolated:
+            key = self._paths.successor(self._agent, generation) / "key"
+            if Ed25519Signer.load(key).public_key != claimed.public_key:
+                raise CommandError(
+                    f"the engine presents another key than the one in {key}. Nothing was "
+                    "replaced. Check whether the engine is compromised"
+                )
 
     async def _claim(self, generation: int) -> SuccessorClaim:
         """Wait for the replacement agent to publish its new public key, and return what it published.

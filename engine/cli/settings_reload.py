@@ -5,7 +5,7 @@ from pathlib import Path
 
 from engine._compat.settings import read_aliased_toml
 from engine.cli.unit_paths import restart_command
-from engine.config.loader import EngineSettings, settings_of
+from engine.config.loader import EngineSettings, copy_settings, settings_of
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
@@ -35,7 +35,7 @@ def reload_settings(
     """
     changed = _changed(former, settings)
     key = read_aliased_toml(file, "settings").key
-    replace_file(paths.settings, toml_text(file))
+    copy_settings(toml_text(file), paths)
     replace_file(paths.settings_place, f"{file.resolve()}\n")
     if now := changed & _RELOADED_LIVE:
         yield f"reloaded within seconds: {', '.join(sorted(map(key, now)))}"

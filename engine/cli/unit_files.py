@@ -1,23 +1,22 @@
 """Generates systemd unit files for the engine. The only I/O is checking directory permissions.
 
-An installation by root has two units. The engine and agents run as an unprivileged user, and only
+An installation by root has two units. The engine and agents run as unprivileged users, and only
 the actuator has the permissions to apply fixes.
 """
 
-import stat
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
 
 from engine.core.process.priority import CPU_WEIGHT, NICE, OOM_SCORE_ADJUST
+from engine.core.process.privileges import closed_parent
+from engine.server.isolation.accounts import ENGINE_USER, LOG_GROUPS
 
 __all__ = ["USER", "UnitMounts", "actuator_text", "engine_text", "mounts_for", "unit_text"]
 
-USER = "incident-commander"
-"""The system user that runs the engine and the agents in an installation by root."""
-GROUPS = ("systemd-journal", "adm")
-"""Groups that give read access to logs and nothing else."""
+USER = ENGINE_USER
+GROUPS = LOG_GROUPS
 PRIORITY = (f"Nice={NICE}", f"OOMScoreAdjust={OOM_SCORE_ADJUST}")
 """Directives for system units. A user's systemd instance is not permitted to apply them."""
 
@@ -44,19 +43,10 @@ def mounts_for(read: Iterable[Path], write: Iterable[Path]) -> UnitMounts:
     shown: tuple[set[Path], set[Path]] = set(), set()
     for wanted, found in zip((read, write), shown, strict=True):
         for path in wanted:
-            # Find the topmost inaccessible parent. It hides everything below it, whatever their
-            # modes.
-            if (first := next(filter(_is_closed, reversed(path.parents)), None)) is not None:
+            if (first := closed_parent(path)) is not None:
                 closed.add(first)
                 found.add(path)
     return UnitMounts(*(tuple(sorted(map(str, it))) for it in (closed, *shown)))
-
-
-def _is_closed(folder: Path) -> bool:
-    try:
-        return not folder.stat().st_mode & stat.S_IXOTH
-    except OSError:
-        return False
 
 
 def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
@@ -91,7 +81,8 @@ def engine_text(
         (
             f"ExecStart={_line(argv)}",
             *_environment(places),
-            f"User={USER}",
+            # With --isolate, the engine changes its user itself, after it has started the launcher.
+            *(() if "--isolate" in argv else (f"User={USER}",)),
             f"SupplementaryGroups={' '.join(groups)}",
             "NoNewPrivileges=yes",
             *PRIORITY,

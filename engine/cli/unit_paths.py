@@ -5,7 +5,7 @@ from pathlib import Path
 
 from engine.cli.program import PACKAGE
 
-__all__ = ["SYSTEM", "engine_unit_path", "restart_command", "user_unit_dir"]
+__all__ = ["SYSTEM", "engine_unit_path", "node_unit_path", "restart_command", "user_unit_dir"]
 
 SYSTEM = Path("/etc/systemd/system")
 
@@ -14,6 +14,11 @@ def engine_unit_path(config: Path, folder: Path) -> Path:
     """Return the path of the engine's systemd unit for a settings file, in the given unit directory."""
     stem = "".join(it if it.isalnum() or it in "-_." else "-" for it in config.stem)
     return folder / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
+
+
+def node_unit_path(folder: Path, units: Path) -> Path:
+    """Return the path of a node's systemd unit file, given the node's data directory and the unit directory."""
+    return units / f"{PACKAGE}-place-{folder.name}.service"
 
 
 def user_unit_dir() -> Path:

@@ -8,20 +8,27 @@ import argparse
 import asyncio
 import time
 from collections.abc import Set
+from contextlib import suppress
 from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.component import find_instance
 from engine.cli.engine_state import read_state
+from engine.cli.install_systemd import restart_units
+from engine.cli.installed_units import installed_units
 from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.config.loader import read_settings
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, decode_catalogue
+from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
 from engine.core.codec import encode
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.process.release import release_on_disk
+from engine.core.process.release import release_on_disk, version_running
 from engine.core.types import AuthorId, CatalogueUpgraded, CommandId
+from engine.server.actuator_status import actuator_problem, read_actuator_status, wait_for_actuator
 from engine.server.nodes.reports import ENGINE
 from engine.stream.local_instances import EngineLocator
 
@@ -29,7 +36,7 @@ __all__ = ["add_arguments", "run"]
 
 TIMEOUT_S = 90.0
 VERSION_REPORT_TIMEOUT_S = 20.0
-"""Time to wait for version reports. Agents report their supported formats every few seconds."""
+"""Time to wait for the nodes, which report their versions every few seconds."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -53,7 +60,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--force",
         action="store_true",
-        help="upgrade even if a node is unreachable or runs an older release",
+        help="upgrade even if a node or the actuator is unreachable or runs an older release",
     )
     add_renamed_flag(
         parser,
@@ -82,8 +89,11 @@ def run(args: argparse.Namespace) -> int:
 async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float) -> None:
     asking = OperatorClient(paths)
     if not back:
+        await _restart_installed_units(paths, asking, within_s)
         await _restart_with_this_release(asking, within_s)
     before = await fetch_config_status(asking)
+    if not back and not force:
+        await _require_current_actuator(paths, before.epoch, within_s, "The format is unchanged")
     # An engine of an older release does not report its action catalogue.
     named = [before.catalogue] if before.catalogue else []
     now = [decode_catalogue(it) for it in named] or [
@@ -118,6 +128,49 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
         asking, ordered, lambda line: print(line, flush=True), within_s
     )
     print(f"format {wanted.label} is in effect from epoch {after.epoch}")
+    if not force:
+        await _require_current_actuator(paths, after.epoch, within_s, "No fix can run")
+
+
+async def _restart_installed_units(
+    paths: DataPaths, asking: OperatorClient, within_s: float
+) -> None:
+    """Restart both units of an installation by root, unless its actuator and its users are up to date."""
+    if (units := installed_units(paths)) is None:
+        return
+    if release_on_disk(units.code) != release_on_disk():
+        raise CommandError(
+            f"{units.engine.name} runs the code in {units.code}, which is another release than "
+            f"this command. Install this release there, or run: {COMMAND} connect --install FILE"
+        )
+    status = await read_actuator_status(paths)
+    if paths.is_isolated and not actuator_problem(status, version_running(), asking.operator.epoch):
+        return
+    with suppress(FileNotFoundError):
+        # The units would not start again with invalid settings.
+        read_settings(Path(paths.settings_place.read_text().strip()))
+    print("restarting the engine, the agents and the actuator with this release", flush=True)
+    restart_units(units, paths)
+    deadline = time.monotonic() + within_s
+    while time.monotonic() < deadline:
+        with suppress(CommandError):
+            await fetch_config_status(asking)
+            break
+        await asyncio.sleep(POLL_INTERVAL_S)
+    await _require_current_agents(asking, within_s)
+
+
+async def _require_current_actuator(
+    paths: DataPaths, epoch: int, within_s: float, consequence: str
+) -> None:
+    """Wait until the actuator runs this release in ``epoch``. One on another machine is not checked."""
+    if not paths.bus_credential(ACTUATOR).exists():
+        return
+    if problem := await wait_for_actuator(paths, version_running(), epoch, within_s):
+        raise CommandError(
+            f"the actuator {problem}. {consequence}. Restart the actuator's process or container "
+            "with this release, then repeat this command"
+        )
 
 
 async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
@@ -151,7 +204,7 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
 
 async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
     """Wait until every agent reports that it supports the newest ledger format."""
-    deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
+    deadline = time.monotonic() + within_s
     while older := (await fetch_config_status(asking)).older:
         if time.monotonic() >= deadline:
             raise CommandError(

@@ -4,15 +4,17 @@ import argparse
 import sys
 import time
 import webbrowser
+from contextlib import suppress
 from pathlib import Path
 
 from engine.cli import CommandError
 from engine.core.installation import COMMAND
+from engine.core.io.shared_files import make_private_directory, pinned_directory
 from engine.core.paths import DataPaths
 from engine.core.process.disk_space import DISK_FULL_ERRNOS
 from engine.notify.web.address import WebAddress, read_web_address, web_directory
 from engine.notify.web.exchange import Session
-from engine.notify.web.sessions import LOGIN_TTL_MS, login_store, session_store
+from engine.notify.web.sessions import LOGIN_TTL_MS, TokenStore
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
 
@@ -51,12 +53,14 @@ def run(args: argparse.Namespace) -> int:
     try:
         paths = EngineLocator(root=args.run_dir).paths()
         if args.sign_out_all:
-            links, sessions = login_store(paths).clear(), session_store(paths).clear()
+            links, sessions = _clear(paths, "logins"), _clear(paths, "sessions")
             print(f"sessions ended: {sessions}; login links revoked: {links}")
             return 0
         address = _served_address(paths)
         now_ms = time.time_ns() // 1_000_000
-        token = login_store(paths).add(Session(expires_ms=now_ms + LOGIN_TTL_MS), now_ms)
+        make_private_directory(logins := web_directory(paths) / "logins")
+        with pinned_directory(logins) as directory:
+            token = TokenStore(directory).add(Session(expires_ms=now_ms + LOGIN_TTL_MS), now_ms)
     except EngineUnavailable as error:
         raise CommandError(str(error)) from None
     except OSError as error:
@@ -78,6 +82,13 @@ def run(args: argparse.Namespace) -> int:
     if args.open and not webbrowser.open(link):
         hints.append("No browser was found on this machine.")
     print(*hints, sep="\n", file=sys.stderr)
+    return 0
+
+
+def _clear(paths: DataPaths, store: str) -> int:
+    # The web server's user could replace the directory with a link.
+    with suppress(FileNotFoundError), pinned_directory(web_directory(paths) / store) as directory:
+        return TokenStore(directory).clear()
     return 0
 
 

@@ -5,7 +5,6 @@ notifications. It also sets the swarm's autonomy or refers to a policy file. It 
 tokens are in 0600 files that it refers to.
 """
 
-import shutil
 from contextlib import suppress
 from math import isfinite
 from pathlib import Path
@@ -569,7 +568,7 @@ def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
         replace_file(paths.manifest, manifest_text(with_bindings(manifest, settings)))
         write_rules(rules, paths.policy)
     # Copy the settings after the manifest, which readers need to resolve the names in them.
-    shutil.copyfile(settings_file, paths.settings)
+    copy_settings(settings_file.read_bytes(), paths)
     replace_file(paths.settings_place, f"{settings_file.resolve()}\n")
     paths.runbooks.unlink(missing_ok=True)
     if settings.runbooks is not None:
@@ -580,6 +579,13 @@ def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
         )
         replace_file(paths.runbooks, f"{places[0]}\n{places[1]}\n")
     return settings
+
+
+def copy_settings(text: bytes | str, paths: DataPaths) -> None:
+    """Store the settings, which may contain passwords, so that only the instance's users can read them."""
+    # ``replace_file`` adds the group of a shared directory. On separate machines, the
+    # users have no common group.
+    replace_file(paths.settings, text, mode=0o600 if paths.apart is None else 0o666)
 
 
 def repository_of(settings: EngineSettings | None, paths: DataPaths) -> Path | None:

@@ -5,6 +5,8 @@ Other users can traverse the data directory but not list it. Secrets are in subd
 
 If the processes run on separate machines, they share the data directory. Each then also has a
 private directory, which holds what would otherwise be in the 0700 subdirectories.
+
+In an installation by root, only root can write to the top directory (``is_isolated``).
 """
 
 import os
@@ -14,10 +16,20 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from engine.core.io.files import atomic_directory
+from engine.core.io.shared_files import (
+    INBOX,
+    ISOLATION_DIR,
+    OUTBOX,
+    is_isolated,
+    is_shared,
+    own_exchange,
+)
 from engine.core.types import AgentId, AuthorId, ServiceName
 
 TRACE_FILE_NAME = "trace.sqlite"
 """Name of the consensus trace file, which is stored next to a ledger."""
+CHARTERS_FILE_NAME = "charters.json"
+RELAY_SOCKET_NAME = "relay.sock"
 STATE_HISTORY_FILE_NAME = "sightings.sqlite"
 TELEMETRY_BUFFER_FILE_NAME = "tape.sqlite"
 INGEST_ENDPOINT_FILE_NAME = "otlp.json"
@@ -37,6 +49,8 @@ class DataPaths:
         self.root.mkdir(parents=True, exist_ok=True)
         if self.apart is not None:
             return self._make_shared()
+        if is_shared(self.root):
+            return self  # ``engine.server.data_dir.ownership`` has set its modes.
         self.root.chmod(0o711)
         for folder in (self.secrets, self.bus, self.engine, self.actuator, self.agents):
             folder.mkdir(mode=0o700, exist_ok=True)
@@ -67,6 +81,36 @@ class DataPaths:
         """The parent of the directories that hold secrets."""
         return self.apart or self.root
 
+    # --- separate users ---------------------------------------------------------------------------
+
+    @property
+    def is_isolated(self) -> bool:
+        """Whether each agent and the web server run as users of their own."""
+        return is_isolated(self.root)
+
+    @property
+    def exchanges(self) -> Path:
+        """The parent of the directories through which those users exchange files."""
+        return self.root / ISOLATION_DIR
+
+    @property
+    def engine_exchange(self) -> Path:
+        """The engine's directory for what it would otherwise create in the top directory."""
+        return self.exchanges / "engine"
+
+    def _engine_file(self, parent: Path, name: str) -> Path:
+        return (self.engine_exchange if self.is_isolated else parent) / name
+
+    @property
+    def web_config(self) -> Path:
+        """The configuration of a separate web server, which the engine derives from the settings."""
+        return self.engine_exchange / "web.json"
+
+    @property
+    def site_socket(self) -> Path:
+        """The notifier's socket for a separate web server."""
+        return self.exchanges / "web" / INBOX / "site.sock"
+
     # --- public -------------------------------------------------------------------------------
 
     @property
@@ -80,7 +124,7 @@ class DataPaths:
 
         The file does not exist until the configuration has changed.
         """
-        return self.root / "charters.json"
+        return self._engine_file(self.root, CHARTERS_FILE_NAME)
 
     @property
     def manifest(self) -> Path:
@@ -106,6 +150,11 @@ class DataPaths:
         return self.root / "settings.path"
 
     @property
+    def node_membership(self) -> Path:
+        """The file with a node's name and its engine's address. Only a node has it."""
+        return self.root / "place.json"
+
+    @property
     def other_names(self) -> Path:
         """The service names in telemetry that the user chose to ignore, one per line."""
         return self.root / "other-names.txt"
@@ -128,7 +177,8 @@ class DataPaths:
     @property
     def public_keys(self) -> Path:
         """The directory of public keys. Each process that signs operations writes its own key there."""
-        return self.root / "keys"
+        exchange = own_exchange()
+        return self.root / "keys" if exchange is None else exchange / OUTBOX
 
     def public_key(self, author: AuthorId) -> Path:
         """Return the path of the public key of ``author``, a signer such as an agent or an operator.
@@ -146,8 +196,12 @@ class DataPaths:
 
     @property
     def operator_key(self) -> Path:
-        """The private key of the operator who started this instance."""
-        return self.secrets / "operator.key"
+        """The private key of the operator who started this instance.
+
+        Root keeps the key with the actuator's if another user can write to ``secrets``.
+        """
+        protected = self.actuator / "operator.key"
+        return protected if os.access(protected, os.F_OK) else self.secrets / protected.name
 
     def client_key(self, name: str) -> Path:
         """Return the default path of the private key of the API client ``name``."""
@@ -219,6 +273,11 @@ class DataPaths:
         return self.private / "freeze.sock"
 
     @property
+    def actuator_socket(self) -> Path:
+        """The actuator's read-only socket for its own release and epoch."""
+        return self.private / "actuator.sock"
+
+    @property
     def status_socket(self) -> Path:
         """The actuator's read-only socket for the status of the services on its machine."""
         return self.root / "status.sock"
@@ -245,22 +304,24 @@ class DataPaths:
 
     def relay_socket(self, place: int) -> Path:
         """Return the socket on which the agent with index ``place`` receives relayed telemetry."""
-        return self.root / f"relay-{place}.sock"
+        if (exchange := own_exchange()) is not None:
+            return exchange / OUTBOX / RELAY_SOCKET_NAME
+        return self._engine_file(self.root, f"relay-{place}.sock")
 
     @property
     def teller_socket(self) -> Path:
         """The socket over which the engine sends the current state to the notifier."""
-        return self.private / "teller.sock"
+        return self._engine_file(self.private, "teller.sock")
 
     @property
     def scribe_socket(self) -> Path:
         """The LLM worker's request socket."""
-        return self.private / "scribe.sock"
+        return self._engine_file(self.private, "scribe.sock")
 
     @property
     def swarm_socket(self) -> Path:
         """The engine's socket for operator requests about the swarm itself."""
-        return self.private / "swarm.sock"
+        return self._engine_file(self.private, "swarm.sock")
 
     # --- the bus --------------------------------------------------------------------------------
 
@@ -292,6 +353,10 @@ class DataPaths:
     def agent(self, agent: AgentId) -> Path:
         """Return one agent's directory, which holds its key, ledger and log."""
         return self.agents / agent
+
+    def agent_log(self, name: str) -> Path:
+        """Return the log that the engine writes for the agent process ``name``."""
+        return (self.engine if self.is_isolated else self.agents) / f"{name}.err"
 
     def successor(self, agent: AgentId, generation: int) -> Path:
         """Return the directory of an agent or of one of the processes that later replaced it.

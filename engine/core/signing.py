@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import (
 )
 
 from engine.core.io.files import CREATE_EXCLUSIVE, PRIVATE
+from engine.core.io.shared_files import granted, open_descriptor, read_secret
 
 
 class Domain(StrEnum):
@@ -91,7 +92,7 @@ class Ed25519Signer:
             KeyFileError: The file is readable by other users or does not contain a key.
         """
         try:
-            descriptor = os.open(path, CREATE_EXCLUSIVE, PRIVATE)
+            descriptor = open_descriptor(granted(path), CREATE_EXCLUSIVE, PRIVATE)
         except FileExistsError:
             return cls.load(path)
         signer = cls.generate()
@@ -109,13 +110,10 @@ class Ed25519Signer:
             KeyFileError: The file is missing, is readable by other users or does not contain a key.
         """
         try:
-            mode = path.stat().st_mode & 0o777
-            seed = path.read_bytes()
+            seed, is_exposed = read_secret(path)
         except OSError as error:
             raise KeyFileError(f"{path}: cannot read the key: {error.strerror}") from None
-        # Windows reports every file as readable by others. There the user's directory provides the
-        # protection.
-        if mode & 0o077 and os.name == "posix":
+        if is_exposed:
             raise KeyFileError(f"{path}: other users can read this key. Run: chmod 600 {path}")
         if len(seed) != 32:
             raise KeyFileError(

@@ -11,6 +11,7 @@ import msgspec
 import structlog
 
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import checked_database
 from engine.core.io.sqlite_files import disk_error_message, is_disk_error
 from engine.notify.delivery import DeliveredState, DeliveryAction
 from engine.notify.engine_status import NotificationStage
@@ -54,7 +55,7 @@ class DeliveryJournal:
             Malformed: The file is not a valid journal.
         """
         try:
-            self._db = sqlite3.connect(path, isolation_level=None)
+            self._db = sqlite3.connect(checked_database(path), isolation_level=None)
             self._db.execute("PRAGMA journal_mode=WAL")
             self._db.execute("PRAGMA synchronous=FULL")
             self._db.executescript(_SCHEMA)

@@ -40,6 +40,8 @@ from engine.notify.secrets import Secrets
 from engine.notify.self_monitoring import ENGINE_SILENCE_MS
 from engine.notify.sender import DesiredNotification, Sender
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.notify.site_socket import serve_site
+from engine.notify.web.address import read_web_address
 from engine.notify.web.pages import IncidentWebPages
 
 DISPATCH_INTERVAL_S = 0.25
@@ -203,7 +205,10 @@ class Notifier:
         """Serve the engine's socket, dispatch and send notifications until cancelled."""
         async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._think())
-            if self.pages is not None:
+            if self.pages is not None and self._paths.is_isolated:
+                serve = partial(serve_site, self._paths.site_socket, self.pages.site, self._clock)
+                tasks.create_task(_keep_restarting(serve))
+            elif self.pages is not None:
                 tasks.create_task(_keep_restarting(self.pages.server.run))
             for sender in self.senders.values():
                 tasks.create_task(sender.run())
@@ -249,12 +254,15 @@ class Notifier:
         found += [it.warning for it in self._with_warnings if it.warning]
         if self._questions is not None and self._questions.why:
             found.append(f"cannot answer questions in Slack: {self._questions.why}")
-        if self.pages is not None and self.pages.server.why:
-            found.append(
-                "cannot serve the incident pages that notifications link to: "
-                f"{self.pages.server.why}"
-            )
+        if why := self._web_problem():
+            found.append(f"cannot serve the incident pages that notifications link to: {why}")
         return (*found, *self._of_handover())
+
+    def _web_problem(self) -> str:
+        if self.pages is None:
+            return ""
+        is_separate = self._paths.is_isolated
+        return read_web_address(self._paths).problem if is_separate else self.pages.server.why
 
     def _of_handover(self) -> tuple[str, ...]:
         """Return a UI notice on whether the newest alarm reached the ``[handover]`` command or webhook."""

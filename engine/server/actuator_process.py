@@ -2,7 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, nullcontext
+from contextlib import (
+    AbstractAsyncContextManager,
+    asynccontextmanager,
+    closing,
+    nullcontext,
+    suppress,
+)
 from functools import partial
 from typing import NamedTuple
 
@@ -22,8 +28,10 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import init_locked_process
+from engine.core.process.release import release_running
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import Operation
@@ -32,6 +40,7 @@ from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.freeze_tcp import serve_freeze_port
 from engine.remediation.actuator.journal import ActionJournal
+from engine.server.actuator_status import serve_actuator_status
 from engine.server.change_delivery import ChangeSender
 from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder
@@ -41,6 +50,7 @@ from engine.server.workload_discovery import WorkloadDiscovery
 MAX_QUEUED_REQUESTS = 64
 """Further requests are dropped. Agents resend a request until its outcome is reported."""
 MAX_CONCURRENT_REQUESTS = 16
+EPOCH_POLL_INTERVAL_S = 2.0
 
 log = structlog.get_logger()
 
@@ -77,6 +87,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
         Malformed: A file in the data directory is invalid or does not match the genesis.
         KeyFileError: The actuator's key cannot be used.
     """
+    release_running()  # Cached now, before an upgrade can replace the files.
     # Ensure that two actuators never run at the same time.
     await init_locked_process(paths.actuator, "actuator", 0.0 if abroad is None else wait_s(paths))
     signer = Ed25519Signer.load_or_create(paths.actuator / "key")
@@ -110,6 +121,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
                 async with (
+                    serve_actuator_status(paths, partial(_epoch_of, actuator)),
                     _freeze_listener(paths, abroad, actuator, signer),
                     _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
                 ):
@@ -118,6 +130,22 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                     )
         # The fleet has changed, so its executors must be reopened.
         _, *known = actuator.constitutions
+
+
+def _epoch_of(actuator: Actuator) -> int:
+    return actuator.constitutions[-1].epoch
+
+
+async def _follow_stored_epochs(paths: DataPaths, submitter: Submitter) -> None:
+    """Verify and enter the epochs whose announcement on the bus was missed, as during a restart."""
+    seen_ns = 0
+    while True:
+        with suppress(OSError, Malformed):  # The engine writes the file again.
+            if (changed_ns := paths.charters.lstat().st_mtime_ns) != seen_ns:
+                seen_ns = changed_ns
+                for proof in read_unverified_epoch_proofs(paths.charters)[-1:]:
+                    submitter.follow(proof)
+        await asyncio.sleep(EPOCH_POLL_INTERVAL_S)
 
 
 @asynccontextmanager
@@ -146,6 +174,8 @@ async def _serve_bus(
     changes: ChangeSender,
 ) -> None:
     """Execute the fixes that agents request over the message bus, until the service list changes."""
+    if abroad is None:  # An installed actuator starts before the engine.
+        await wait_for_file(paths.bus_credential(ACTUATOR))
     bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
@@ -159,11 +189,13 @@ async def _serve_bus(
                 evidence.run(bus, ACTUATOR, submitter, lambda: actuator.records_evidence)
             )
             delivering = tasks.create_task(changes.run(bus, ACTUATOR))
+            following = tasks.create_task(_follow_stored_epochs(paths, submitter))
             await run_until_event(
                 actuator.retired, execute_requests(actuator, bus, submitter, sync)
             )
             recording.cancel()
             delivering.cancel()
+            following.cancel()
     finally:
         await bus.close()
 

@@ -45,6 +45,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
+from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
 from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.process.garbage_collection import reduce_gc_frequency
@@ -70,7 +71,7 @@ from engine.server.agent_successor import wait_for_takeover
 from engine.server.demo_telemetry import collect_demo
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
-from engine.telemetry.samples import Observation
+from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 
 PLAN_INTERVAL_S = 0.25
@@ -80,6 +81,8 @@ AFTER_TELEMETRY_S = 0.0002
 REMIND_EVERY_S = 1.0
 """Interval for resending a request on which the actuator has not reported."""
 REPORT_EVERY_S = 1.0
+INBOX_DELAY_S = 1.0
+"""Time that the engine gets to copy the tokens of new settings to an isolated agent."""
 STATUS_REPEAT_MS = 5_000
 """Interval for republishing unchanged status: supported ledger formats and probe results."""
 TRACE_EVERY_S = 0.25
@@ -114,6 +117,7 @@ class Agent:
         self._public_key = signer.public_key
         self._id = agent
         self._paths = paths
+        self._is_on_node = paths.node_membership.exists()
         self._bus = bus
         self._clock = clock
         self._trace: deque[TraceEvent] = deque(maxlen=MAX_TRACE)
@@ -124,7 +128,9 @@ class Agent:
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
         # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
         start_ledger_from_snapshot(
-            paths.engine_ledger, self._store, read_epoch_configs(paths.charters, genesis, verifier)
+            inbox_path(own_exchange(), paths.engine_ledger),
+            self._store,
+            read_epoch_configs(paths.charters, genesis, verifier),
         )
         self._council = IncidentStateMachine(
             genesis, rules, manifest, verifier, make_evidence_checker(verifier)
@@ -289,6 +295,8 @@ class Agent:
         await self._places.listen(self._bus)
         while True:
             await run_until_event(self._another_fleet, self._collect())
+            if self._paths.is_isolated:
+                await asyncio.sleep(INBOX_DELAY_S)
             self._settings = settings_of(self._paths, self._council.manifest)
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
@@ -333,6 +341,10 @@ class Agent:
     def _see_here(self, seen: Observation) -> None:
         """Add an observation from this agent's own machine to its sliding window of recent telemetry."""
         place = amendments_of(self._council.genesis).places.get(self._id, "")
+        # Away from the engine's host, these arrive again in signed reports, with their node's name.
+        # An unnamed copy would pass for the engine's, and overwrite its request totals.
+        if (place or self._is_on_node) and isinstance(seen, ChecksObservation | ChangesObservation):
+            return
         self._see(without_moved(seen, self._council.manifest, place))
 
     def _see(self, seen: Observation) -> None:
@@ -479,9 +491,12 @@ async def run_agent(
         KeyFileError: This agent's key cannot be used.
     """
     log_to_stderr(agent)
+    folder = paths.successor(agent, generation)
+    if paths.is_isolated:
+        # The engine must not be able to make an agent vote twice by starting it twice.
+        await acquire_instance_lock(folder, agent, wait_s(paths))
     if generation:
         await wait_for_takeover(paths, agent, generation)
-    folder = paths.successor(agent, generation)
     paths.make_private(folder)
     if paths.apart is not None:
         paths.make_private(paths.secrets)

@@ -86,7 +86,9 @@ def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) ->
     argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
     if generation:
         argv += ["--generation", str(generation)]
-    return Child(name, argv, paths.agents / f"{name}.err")
+    return Child(
+        name, argv, paths.agent_log(name), isolated_name=paths.successor(agent, generation).name
+    )
 
 
 def agent_children(
@@ -324,8 +326,10 @@ class AgentReplacementManager:
                     f"{agent} has reached the limit of {MAX_GENERATIONS} replacements"
                 )
             child = agent_child(self._paths, agent, waiting, _waiting_name(agent))
-            self._paths.successor(agent, waiting).mkdir(mode=0o700)
-            self._supervisor.add(child)
+            if not self._paths.is_isolated:  # Otherwise the launcher creates it, a moment later.
+                self._paths.successor(agent, waiting).mkdir(mode=0o700)
+            if all(it.name != child.name for it in self._supervisor.states):
+                self._supervisor.add(child)
         self._objections.pop(agent, None)
         return f'{{"generation":{waiting}}}'
 

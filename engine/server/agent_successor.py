@@ -21,6 +21,7 @@ from engine.consensus.ledger.snapshot_keeper import start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import SystemClock
+from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AgentId
@@ -60,7 +61,9 @@ async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -
     verifier, clock = Ed25519Verifier(), SystemClock()
     store = SqliteLedger(paths.successor(agent, generation) / "ledger.sqlite", genesis)
     start_ledger_from_snapshot(
-        paths.engine_ledger, store, read_epoch_configs(paths.charters, genesis, verifier)
+        inbox_path(own_exchange(), paths.engine_ledger),
+        store,
+        read_epoch_configs(paths.charters, genesis, verifier),
     )
     bus = await NatsBus.connect(paths.bus_credential(agent))
     try:

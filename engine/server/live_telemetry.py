@@ -20,6 +20,7 @@ import structlog
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
+from engine.core.io.shared_files import granted
 from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
@@ -307,8 +308,8 @@ class LiveTelemetrySources:
         return ListenConfig(
             doors.host,
             doors.port + place if doors.port else 0,
-            Path(doors.certificate) if doors.certificate else None,
-            Path(doors.key) if doors.key else None,
+            granted(Path(doors.certificate)) if doors.certificate else None,
+            granted(Path(doors.key)) if doors.key else None,
             doors.names,
         )
 

@@ -1,9 +1,11 @@
 """Starts an instance: launches the child processes, bootstraps the cluster and runs the engine."""
 
+import asyncio
 import os
+import pwd
 import sys
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple
@@ -24,6 +26,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
+from engine.core.process.privileges import become_user
 from engine.core.process.supervisor import (
     Child,
     ProcessState,
@@ -41,17 +44,21 @@ from engine.llm.settings import (
 )
 from engine.notify.process import write_notifier_config
 from engine.notify.secrets import withhold_notifier_secrets
+from engine.notify.settings import NotifyConfig
 from engine.notify.web.hosting import serve_web_in_engine
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
+from engine.server.isolation.accounts import WEB
+from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.nodes.bus_access import BUS
 from engine.server.nodes.enrolment import hosted_anywhere
 from engine.server.notifier_client import notify_settings_of
+from engine.server.web_process import write_web_config
 from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
 
-__all__ = ["OPERATOR", "DistributedSetup", "run_engine"]
+__all__ = ["OPERATOR", "DistributedSetup", "run_engine", "start_launcher"]
 
 OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
@@ -157,6 +164,39 @@ def _shared_modules(paths: DataPaths) -> Iterator[str]:
             yield from ("engine.telemetry.adapters.listener", "engine.telemetry.relay")
 
 
+def start_launcher(paths: DataPaths) -> IsolatedProcesses:
+    """Start the launcher as root, and then turn this process into one of the engine's user."""
+    isolated = IsolatedProcesses(paths, *_shared_modules(paths))
+    account = pwd.getpwuid(paths.engine.stat().st_uid)
+    with withhold_api_key(llm_settings_of(paths)), withhold_notifier_secrets():
+        isolated.launch()
+    groups = [*os.getgroups(), *os.getgrouplist(account.pw_name, account.pw_gid)]
+    become_user(account.pw_uid, account.pw_gid, groups)
+    os.environ.update(HOME=account.pw_dir, USER=account.pw_name, LOGNAME=account.pw_name)
+    os.umask(0o022)  # The other users must be able to read their inboxes.
+    return isolated
+
+
+@asynccontextmanager
+async def _serve_web(
+    paths: DataPaths,
+    config: NotifyConfig | None,
+    supervisor: Supervisor,
+    isolated: IsolatedProcesses | None,
+) -> AsyncGenerator[None]:
+    """Serve the web interface here, or start its process and keep all inboxes up to date."""
+    if isolated is None:
+        async with serve_web_in_engine(paths, config, SystemClock()):
+            yield
+        return
+    write_web_config(paths, config or NotifyConfig())
+    supervisor.add(Child(WEB, [sys.executable], paths.engine / "web.err", isolated_name=WEB))
+    async with asyncio.TaskGroup() as tasks:
+        exchanging = tasks.create_task(isolated.run())
+        yield
+        exchanging.cancel()
+
+
 async def run_engine(
     paths: DataPaths,
     size: int,
@@ -165,12 +205,13 @@ async def run_engine(
     deployer: Deployer | None = None,
     drills: DrillController | None = None,
     abroad: DistributedSetup | None = None,
+    isolated: IsolatedProcesses | None = None,
 ) -> None:
     """Start the child processes and run the engine for a data directory, until cancelled.
 
     ``size`` is the number of agents. Some agents, and the actuator, may be started externally
     (``elsewhere``). The addresses of an external message bus and actuator are optional
-    (``abroad``).
+    (``abroad``). ``isolated`` comes from ``start_launcher``.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the hash recorded at bootstrap.
@@ -185,8 +226,12 @@ async def run_engine(
             # This file is only for users and drills, so a full disk must not block any process.
             log.warning("states_not_written", why=str(error))
 
-    forks = ForkServer(*_shared_modules(paths))
-    supervisor = Supervisor(clock, changed, forks)
+    forks = isolated or ForkServer(*_shared_modules(paths))
+    supervisor = (
+        Supervisor(clock, changed, None, isolated.start_isolated)
+        if isolated
+        else Supervisor(clock, changed, forks)
+    )
     orders, models = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
     if abroad is not None:
@@ -232,7 +277,7 @@ async def run_engine(
         bus = await connect_to_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
         listen = listen or ListenConfig()
         try:
-            async with serve_web_in_engine(paths, orders.tell if orders else None, clock):
+            async with _serve_web(paths, orders.tell if orders else None, supervisor, isolated):
                 await Engine(
                     paths,
                     constitution,

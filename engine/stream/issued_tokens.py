@@ -13,6 +13,12 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import (
+    make_private_directory,
+    open_descriptor,
+    read_file,
+    remove_file,
+)
 from engine.core.net.access import MAX_NAME, Grant, sign
 from engine.core.net.token import read_token
 
@@ -44,7 +50,7 @@ class IssuedTokens:
         """
         _check_name(grant.name)
         root = read_token(self._root)
-        self._folder.mkdir(mode=0o700, exist_ok=True)
+        make_private_directory(self._folder)
         marked = Grant(grant.scope, grant.name, grant.expires_ms, secrets.token_hex(ID_BYTES))
         record = self._record(grant.name)
         _write_new(
@@ -54,7 +60,7 @@ class IssuedTokens:
         try:
             _write_new(file, (sign(root, marked) + "\n").encode(), f"{file} already exists")
         except (Malformed, OSError):
-            record.unlink()
+            remove_file(record)
             raise
         return file
 
@@ -89,8 +95,8 @@ class IssuedTokens:
         lines = [f"{marked} {until}\n" for marked, until in kept.items()]
         lines.append(f"{grant.id} {grant.expires_ms}\n")
         replace_file(self._revoked, "".join(lines), mode=PRIVATE)
-        record.unlink()
-        (self._folder / f"{name}.token").unlink(missing_ok=True)
+        remove_file(record)
+        remove_file(self._folder / f"{name}.token")
         return grant
 
     def _record(self, name: str) -> Path:
@@ -98,7 +104,7 @@ class IssuedTokens:
 
     def _read(self, record: Path) -> Grant:
         try:
-            return msgspec.json.decode(record.read_bytes(), type=Grant)
+            return msgspec.json.decode(read_file(record), type=Grant)
         except (OSError, msgspec.DecodeError) as error:
             raise Malformed(f"{record}: invalid token record: {error}; remove the file") from None
 
@@ -133,7 +139,7 @@ class Revocations:
 def read_revoked(path: Path) -> dict[str, int]:
     """Read the revoked token IDs and their expiry times from ``path``. Invalid lines are skipped."""
     try:
-        text = path.read_bytes()[:MAX_REVOKED_BYTES].decode("ascii", errors="replace")
+        text = read_file(path)[:MAX_REVOKED_BYTES].decode("ascii", errors="replace")
     except OSError:
         return {}
     pairs = (line.split() for line in text.splitlines())
@@ -150,7 +156,7 @@ def _check_name(name: str) -> None:
 
 def _write_new(path: Path, data: bytes, complaint: str) -> None:
     try:
-        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        descriptor = open_descriptor(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
         raise Malformed(f"{complaint}; revoke it first, or choose another name") from None
     with os.fdopen(descriptor, "wb") as file:

@@ -13,6 +13,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
@@ -105,7 +106,7 @@ def target_of(paths: DataPaths) -> ConnectionTarget:
         EngineUnavailable: The engine has not written its address or its token yet.
     """
     try:
-        url = paths.stream_address.read_text().strip()
+        url = read_file(paths.stream_address).decode().strip()
     except OSError:
         raise EngineUnavailable(f"the engine in {paths.root} is not up yet") from None
     try:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.io.shared_files import own_exchange
 from engine.core.paths import socket_name
 from engine.telemetry.adapters.raw_request import ALERTS, MAX_BODY_BYTES, RawIngestRequest
 from engine.telemetry.shedding import has_room
@@ -147,7 +148,7 @@ async def receive_relayed(
     socket.unlink(missing_ok=True)
     with socket_name(socket) as name:
         server = await asyncio.start_unix_server(serve, name, limit=1 << 20)
-    socket.chmod(0o600)
+    socket.chmod(0o600 if own_exchange() is None else 0o660)
     try:
         yield
     finally:

@@ -5,10 +5,11 @@ from pathlib import Path
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import own_exchange
 from engine.core.net.token import TOKEN_BYTES, load_or_create_token
 from engine.core.paths import DataPaths
 
-__all__ = ["agent_token", "sender_token"]
+__all__ = ["agent_token", "agent_token_path", "sender_token"]
 
 
 def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
@@ -20,7 +21,8 @@ def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
     Raises:
         Malformed: The variable is not set, the file is not private, or the token is invalid.
     """
-    if not (file or variable):
+    # An isolated agent receives a copy of the token that the engine uses.
+    if not (file or variable) or own_exchange() is not None:
         return load_or_create_token(paths.door_token)
     token = _in_environment(variable) if variable else load_or_create_token(Path(file).expanduser())
     if not paths.door_token.exists() or paths.door_token.read_text().strip() != token:
@@ -34,7 +36,12 @@ def agent_token(paths: DataPaths, agent: str) -> str:
     Raises:
         Malformed: The token file is not private or contains no token.
     """
-    return load_or_create_token(paths.secrets / f"ingest-{agent}.token")
+    return load_or_create_token(agent_token_path(paths, agent))
+
+
+def agent_token_path(paths: DataPaths, agent: str) -> Path:
+    """Return the file with the token for the port of ``agent``."""
+    return paths.secrets / f"ingest-{agent}.token"
 
 
 def _in_environment(variable: str) -> str:

@@ -14,6 +14,7 @@ import msgspec
 
 from engine.changes.model import Change, JudgedChange
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import checked_database
 from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.core.types import ChangeVerdict, Digest, Figure
 
@@ -174,7 +175,7 @@ class ChangeLog:
 
     def __init__(self, path: Path, *, check: bool = False) -> None:
         """Open or create the file. With ``check``, read all of it to detect damage."""
-        self._database = sqlite3.connect(path, isolation_level=None)
+        self._database = sqlite3.connect(checked_database(path), isolation_level=None)
         try:
             self._database.executescript(_SCHEMA)
             if check and self._database.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):

@@ -16,6 +16,7 @@ from engine.consensus.bus.nats_client import NatsClient
 from engine.consensus.bus.nkey import BusKey, publish_bus_key
 from engine.core.codec import Malformed
 from engine.core.interfaces import Handler
+from engine.core.io.shared_files import read_secret
 from engine.core.net.certificates import pinned_ssl_context
 from engine.core.paths import DataPaths
 
@@ -60,10 +61,10 @@ def read_credential(path: Path) -> BusCredential:
         Malformed: The file is missing, readable by other users, or invalid.
     """
     try:
-        data, mode = path.read_bytes(), path.stat().st_mode
+        data, is_exposed = read_secret(path)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the bus credential: {error.strerror}") from None
-    if mode & 0o077:
+    if is_exposed:
         raise Malformed(f"{path}: other users can read this password. Run: chmod 600 {path}")
     try:
         return msgspec.json.decode(data, type=BusCredential)

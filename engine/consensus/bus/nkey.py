@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
 from engine.core.signing import Ed25519Signer
 
 _USER_PREFIX = 20 << 3
@@ -33,7 +34,7 @@ class BusKey:
             KeyFileError: The file is readable by other users or does not contain a key.
         """
         public = Ed25519Signer.load_or_create(path).public_key
-        self._key = Ed25519PrivateKey.from_private_bytes(path.read_bytes())
+        self._key = Ed25519PrivateKey.from_private_bytes(read_file(path))
         self.public = _encode_nkey(public)
         """The public key in NATS encoding."""
 

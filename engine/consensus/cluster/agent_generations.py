@@ -15,6 +15,7 @@ from engine.consensus.cluster.epoch_changes import KeyClaim
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, encode
 from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
 from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AgentId, AuthorId
@@ -61,7 +62,7 @@ def read_claim(path: Path) -> SuccessorClaim | None:
         Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
-        return msgspec.json.decode(path.read_bytes(), type=SuccessorClaim)
+        return msgspec.json.decode(read_file(path), type=SuccessorClaim)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:

@@ -19,6 +19,7 @@ from engine.consensus.effects import EpochStartProof
 from engine.consensus.epoch_proof import next_committee
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
 from engine.core.signing import Verifier
 
 EPOCHS_FILE_NAME = "charters.json"
@@ -91,7 +92,7 @@ def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
         Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
-        return _decode(path.read_bytes())
+        return _decode(read_file(path))
     except FileNotFoundError:
         return ()
     except _INVALID as error:

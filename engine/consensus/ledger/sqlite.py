@@ -18,6 +18,7 @@ from engine.consensus.ledger import archives, archiving, gaps
 from engine.consensus.ledger.archives import LedgerRowReader, StoredEntryRow, open_ledger_readonly
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed, decode, encode
+from engine.core.io.shared_files import checked_database
 from engine.core.io.sqlite_files import apply_sqlite_limits, disk_error_message, is_disk_error
 from engine.core.signing import Ed25519Verifier, Verifier
 from engine.core.types import LedgerEntry
@@ -74,7 +75,7 @@ class SqliteLedger:
         self._clock = clock or SystemClock()
         try:
             with ExitStack() as on_failure:
-                self._database = sqlite3.connect(path, isolation_level=None)
+                self._database = sqlite3.connect(checked_database(path), isolation_level=None)
                 on_failure.callback(self._database.close)
                 apply_sqlite_limits(self._database, archives.MAX_ROW_BYTES)
                 self._database.execute("PRAGMA journal_mode=WAL")

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import open_file
 from engine.core.io.text_encoding import encoding_of
 
 STATE_BYTES = 16 << 20
@@ -21,7 +22,7 @@ def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
         OSError: The file cannot be read.
         Malformed: The file is too large. The message gives the file, the limit and the given fix.
     """
-    with path.open("rb") as file:
+    with open_file(path) as file:
         data = file.read(most + 1)
     if len(data) > most:
         raise Malformed(f"{path}: the file is larger than {format_size(most)}; {remedy}")

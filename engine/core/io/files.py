@@ -12,6 +12,14 @@ from collections.abc import Generator, Iterable
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from engine.core.io.shared_files import (
+    INBOX,
+    checked_database,
+    is_isolated,
+    is_shared,
+    pinned_directory,
+)
+
 PRIVATE = 0o600
 """File mode that gives access to the owner only."""
 CREATE_EXCLUSIVE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
@@ -29,7 +37,8 @@ def replace_file(
 ) -> None:
     """Atomically replace the file at ``path``. With concurrent writers, the last one wins.
 
-    A file that root writes into another user's directory is given to that user.
+    A file that root writes into another user's directory is given to that user. One that root
+    writes to the top of a shared data directory is readable by that directory's group.
 
     Args:
         path: The file, which need not exist. Its directory must exist.
@@ -39,17 +48,22 @@ def replace_file(
     """
     if isinstance(data, str):
         data = data.encode()
+    with pinned_directory(path.parent) as parent:
+        _replace(parent / path.name, data, mode, durable=durable)
+
+
+def _replace(path: Path, data: bytes | Iterable[bytes], mode: int, *, durable: bool) -> None:
     # Each writer uses its own temporary file, even if two machines share the directory.
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     descriptor = os.open(scratch, CREATE_EXCLUSIVE, mode)
     try:
         with os.fdopen(descriptor, "wb") as file:
-            if (
-                hasattr(os, "geteuid")
-                and os.geteuid() == 0
-                and (folder := path.parent.stat()).st_uid
-            ):
-                os.fchown(descriptor, folder.st_uid, folder.st_gid)
+            if hasattr(os, "geteuid") and os.geteuid() == 0:
+                if (folder := path.parent.stat()).st_uid:
+                    os.fchown(descriptor, folder.st_uid, folder.st_gid)
+                elif is_shared(path.parent):
+                    os.fchown(descriptor, 0, folder.st_gid)
+                    os.fchmod(descriptor, 0o640 | mode & 0o004)
             file.writelines((data,) if isinstance(data, bytes) else data)
             if durable:
                 file.flush()
@@ -76,10 +90,12 @@ def repoint_link(link: Path, target: Path) -> None:
 def open_to_group(socket: Path) -> None:
     """Allow only the owner to use the Unix socket file ``socket``.
 
-    If the group of the socket's directory has write access there, allow that group too.
+    If the group of the socket's directory has write access there, or the directory is one through
+    which separate users communicate, allow that group too.
     """
     folder = socket.parent.stat()
-    shared = bool(folder.st_mode & stat.S_IWGRP)
+    shared = bool(folder.st_mode & stat.S_IWGRP) or is_isolated(socket.parent)
+    shared |= socket.parent.name == INBOX and bool(folder.st_mode & stat.S_ISGID)
     if shared:
         os.chown(socket, -1, folder.st_gid)
     socket.chmod(0o660 if shared else PRIVATE)
@@ -112,7 +128,7 @@ def atomic_directory(path: Path) -> Generator[Path]:
 
 def open_or_recreate_database(path: Path, schema: str) -> sqlite3.Connection:
     """Open the SQLite file at ``path`` in autocommit mode. Recreate the file if it is unusable."""
-    connection = sqlite3.connect(path, isolation_level=None)
+    connection = sqlite3.connect(checked_database(path), isolation_level=None)
     try:
         _prepare(connection, schema)
     except sqlite3.DatabaseError:
@@ -128,7 +144,7 @@ def recreate_database(
     # Delete the WAL too, or SQLite would replay it into the new file.
     for suffix in ("", "-wal", "-shm"):
         path.with_name(path.name + suffix).unlink(missing_ok=True)
-    fresh = sqlite3.connect(path, isolation_level=None)
+    fresh = sqlite3.connect(checked_database(path), isolation_level=None)
     _prepare(fresh, schema)
     return fresh
 

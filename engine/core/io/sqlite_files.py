@@ -6,6 +6,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import quote
 
+from engine.core.io.shared_files import checked_database
+
 
 @contextmanager
 def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]:
@@ -14,7 +16,7 @@ def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]
     Raises:
         sqlite3.Error: The file is unreadable, has a view or trigger, or has a row over the given size limit.
     """
-    address = f"file:{quote(str(path.absolute()))}?mode=ro"
+    address = f"file:{quote(str(checked_database(path).absolute()))}?mode=ro"
     with closing(sqlite3.connect(address, uri=True, isolation_level=None)) as database:
         apply_sqlite_limits(database, most)
         database.execute("BEGIN")

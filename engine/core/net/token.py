@@ -2,11 +2,11 @@
 
 import os
 import secrets
-import sys
 from pathlib import Path
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import own_exchange, read_secret
 
 TOKEN_BYTES = 32
 
@@ -17,7 +17,7 @@ def load_or_create_token(path: Path) -> str:
     Raises:
         Malformed: The file is readable by other users or contains no token.
     """
-    if path.exists():
+    if own_exchange() is not None or path.exists():
         return read_token(path)
     token = secrets.token_urlsafe(TOKEN_BYTES)
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
@@ -48,15 +48,13 @@ def read_token(path: Path, *, is_ours: bool = True) -> str:
             "restart the engine."
         )
     try:
-        mode = path.stat().st_mode & 0o777
-        token = path.read_text(encoding="ascii").strip()
+        data, is_exposed = read_secret(path)
+        token = data.decode("ascii").strip()
     except OSError as error:
         raise Malformed(f"{path}: cannot read the token: {error.strerror}") from None
     except UnicodeDecodeError:
         raise Malformed(f"{path}: {why_not}") from None
-    # Windows reports every file as readable by others. There, the user's directory restricts
-    # access.
-    if mode & 0o077 and sys.platform != "win32":
+    if is_exposed:
         raise Malformed(f"{path}: other users can read this token. Run: chmod 600 {path}")
     if len(token) < (TOKEN_BYTES if is_ours else 1) or not token.isprintable() or " " in token:
         raise Malformed(f"{path}: {why_not}")

@@ -19,21 +19,25 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
 from setproctitle import setproctitle
 
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.release import CODE_ROOT as CODE_ROOT
 
-CODE_ROOT = Path(__file__).resolve().parents[3]
-"""The directory from which ``python -m engine…`` finds the code, whether installed or checked out."""
 PASSED_FD = 3
 """The number of the extra file descriptor that a child can receive besides its standard streams."""
 MAX_REQUEST_BYTES = 32 << 10
 _STATUS_BYTES = 8
 """Size of each integer that the server reports for a child: first its PID, then its exit code."""
+
+ChildCommand = tuple[str, list[str]]
+"""A child's working directory and the interpreter's arguments."""
+Admission = Callable[[ChildCommand], Callable[[], ChildCommand]]
+"""Checks a request in the server, and returns the function that yields the command in the child."""
 
 
 def python(module: str, *arguments: str) -> tuple[str, ...]:
@@ -52,6 +56,7 @@ class ForkedProcess:
         """
         loop = asyncio.get_running_loop()
         self.pid = 0
+        self.signal_sender: Callable[[int, int], None] = os.kill
         self.stdin = os.fdopen(stdin, "wb", buffering=0)
         self.begun: asyncio.Future[None] = loop.create_future()
         self._ended: asyncio.Future[int] = loop.create_future()
@@ -67,7 +72,9 @@ class ForkedProcess:
         os.close(told)
         self.stdin.close()
         if not self.pid:
-            self.begun.set_exception(ChildProcessError("the fork server has exited"))
+            self.begun.set_exception(
+                ChildProcessError("the fork server has exited or has rejected the request")
+            )
         # End of file means that the server has exited and the kernel has killed its children.
         code = int.from_bytes(number, sys.byteorder, signed=True) if number else -signal.SIGKILL
         self._ended.set_result(code)
@@ -85,7 +92,7 @@ class ForkedProcess:
         """Send a signal to the process. Do nothing if it has exited."""
         if self.returncode is None:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(self.pid, number)
+                self.signal_sender(self.pid, number)
 
     def kill(self) -> None:
         """Kill the process with SIGKILL."""
@@ -97,14 +104,23 @@ class ForkServer:
 
     def __init__(self, *modules: str) -> None:
         """Prepare a server that imports ``modules``. It is launched on the first call to ``start``."""
-        self._modules = modules
+        self._argv = python("engine.core.process.fork_server", *modules)
         self._process: subprocess.Popen[bytes] | None = None
 
-    def _begin(self) -> None:
+    @property
+    def is_running(self) -> bool:
+        """Whether the server has been launched and has not exited."""
+        return self._process is not None and self._process.poll() is None
+
+    def launch(self) -> None:
+        """Start the server unless it is running."""
+        if self.is_running:
+            return
+        self.close()
         self._control, its = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with its:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "engine.core.process.fork_server", *self._modules],
+                self._argv,
                 cwd=CODE_ROOT,
                 # Only a single-threaded process can be forked safely, and numpy would start
                 # threads.
@@ -129,9 +145,7 @@ class ForkServer:
         Raises:
             OSError: The server has exited. The next call starts a new one.
         """
-        if self._process is None or self._process.poll() is not None:
-            self.close()
-            self._begin()
+        self.launch()
         told, tells = os.pipe()
         stdin, ours = os.pipe()
         try:
@@ -139,6 +153,7 @@ class ForkServer:
             given = (tells, stdin, output) if passed is None else (tells, stdin, output, passed)
             socket.send_fds(self._control, [request], given)
             child = ForkedProcess(told, ours)
+            child.signal_sender = self._send_signal
         except OSError:
             os.close(told)
             os.close(ours)
@@ -158,23 +173,37 @@ class ForkServer:
             raise
         return child
 
+    def _send_signal(self, pid: int, number: int) -> None:
+        try:
+            os.kill(pid, number)
+        except PermissionError:  # The child has another user, so the server must send the signal.
+            with contextlib.suppress(OSError):
+                self._control.send(msgspec.msgpack.encode((pid, int(number))))
+
     def close(self) -> None:
         """Kill the server and all its remaining children."""
         if self._process is not None:
             self._control.close()
-            self._process.kill()
+            # A server of root cannot be killed, but exits when its socket closes.
+            with contextlib.suppress(PermissionError):
+                self._process.kill()
             self._process.wait()
 
 
 def main() -> None:
     """Import the modules given as arguments, then fork a child for each request on standard input."""
-    for module in sys.argv[1:]:
+    serve_forks(sys.argv[1:], lambda request: lambda: request)
+
+
+def serve_forks(modules: Sequence[str], admit: Admission) -> None:
+    """Import ``modules``, then fork a child for each request on standard input that ``admit`` accepts."""
+    for module in modules:
         importlib.import_module(module)
     # Existing objects stay shared with all children as long as the garbage collector does not touch
     # them.
     gc.collect()
     gc.freeze()
-    folder, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()))
+    folder, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()), admit)
     os.chdir(folder)
     setproctitle(" ".join([sys.executable, *arguments]))
     if arguments[0] == "-m":
@@ -185,7 +214,7 @@ def main() -> None:
         runpy.run_path(arguments[0], run_name="__main__")
 
 
-def _serve(owner: socket.socket) -> tuple[str, list[str]]:
+def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
     """Fork a child for each request on the given socket, until that socket is closed.
 
     This function returns only in a child, with the child's working directory and arguments.
@@ -207,25 +236,48 @@ def _serve(owner: socket.socket) -> tuple[str, list[str]]:
             request, descriptors, _, _ = socket.recv_fds(owner, MAX_REQUEST_BYTES, 4)
             if not request:
                 sys.exit()
+            if not descriptors:
+                _signal_child(request, [pid for pid, _ in children.values()])
+                continue
+            if (enter := _admitted(request, descriptors, admit)) is None:
+                continue
             tells, *given = descriptors
             pid = os.fork()
             if pid == 0:
                 die_with_parent_hook(me)()
                 selector.close()
-                for pidfd, (_, other) in children.items():
-                    os.close(pidfd)
-                    os.close(other)
-                os.close(tells)
+                _close_all([tells, *children, *(other for _, other in children.values())])
                 owner.detach()
                 _install_descriptors(*given)
                 os.setsid()
-                return msgspec.msgpack.decode(request, type=tuple[str, list[str]])
-            for descriptor in given:
-                os.close(descriptor)
+                return enter()
+            _close_all(given)
             _send_status(tells, pid)
             pidfd = os.pidfd_open(pid)
             children[pidfd] = pid, tells
             selector.register(pidfd, selectors.EVENT_READ)
+
+
+def _admitted(
+    request: bytes, descriptors: Sequence[int], admit: Admission
+) -> Callable[[], ChildCommand] | None:
+    try:
+        return admit(msgspec.msgpack.decode(request, type=ChildCommand))
+    except (OSError, ValueError) as error:
+        sys.stderr.write(f"cannot start a process: {error}\n")
+        _close_all(descriptors)
+        return None
+
+
+def _signal_child(request: bytes, children: Sequence[int]) -> None:
+    pid, number = msgspec.msgpack.decode(request, type=tuple[int, int])
+    if pid in children and number in (signal.SIGTERM, signal.SIGKILL):
+        os.kill(pid, number)
+
+
+def _close_all(descriptors: Sequence[int]) -> None:
+    for descriptor in descriptors:
+        os.close(descriptor)
 
 
 def _install_descriptors(stdin: int, output: int, passed: int | None = None) -> None:

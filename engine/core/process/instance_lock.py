@@ -12,6 +12,7 @@ from pathlib import Path
 import structlog
 
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import open_descriptor
 from engine.core.process.logging_setup import log_to_stderr
 
 POLL_INTERVAL_S = 0.1
@@ -32,7 +33,7 @@ _PROCESS_LABELS = {"teller": "notifier", "scribe": "LLM worker", "place": "node 
 def is_locked(folder: Path) -> bool:
     """Check whether a process holds the lock on the given directory, without acquiring the lock."""
     try:
-        descriptor = os.open(folder / "lock", os.O_RDONLY)
+        descriptor = open_descriptor(folder / "lock", os.O_RDONLY)
     except OSError:
         return False
     try:
@@ -57,7 +58,7 @@ def lock_holder_pid(folder: Path) -> int:
 
 def try_lock(folder: Path) -> bool:
     """Lock a directory for the life of this process. Return False if another process holds the lock."""
-    descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
+    descriptor = open_descriptor(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

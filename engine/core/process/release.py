@@ -10,15 +10,16 @@ from typing import NoReturn
 
 from engine import VERSION
 
-_ROOT = Path(__file__).resolve().parents[3]
+CODE_ROOT = Path(__file__).resolve().parents[3]
+"""The directory from which ``python -m engine…`` finds the code, whether installed or checked out."""
 _restart_requested: list[bool] = []
 
 
-def release_on_disk() -> str:
+def release_on_disk(root: Path = CODE_ROOT) -> str:
     """Return a digest of the engine's installed source code, which differs for each release."""
     digest = hashlib.sha256()
-    for path in sorted((_ROOT / "engine").rglob("*.py")):
-        digest.update(f"{path.relative_to(_ROOT)}\n".encode() + path.read_bytes())
+    for path in sorted((root / "engine").rglob("*.py")):
+        digest.update(f"{path.relative_to(root)}\n".encode() + path.read_bytes())
     return digest.hexdigest()[:12]
 
 
@@ -32,7 +33,7 @@ def release_running() -> str:
 
 
 def version_running() -> str:
-    """Return the package version with the digest of the running source, as in ``0.1.0+3f2a9c01b7de``."""
+    """Return the package version with the digest of the running source, as in ``0.5.0+3f2a9c01b7de``."""
     return f"{VERSION}+{release_running()}"
 
 

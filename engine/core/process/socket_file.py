@@ -1,11 +1,13 @@
 """Server and client helpers for the Unix sockets between an instance's processes."""
 
 import asyncio
+import os
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from engine.core.io.files import PRIVATE, open_to_group
+from engine.core.io.shared_files import open_descriptor
 from engine.core.paths import socket_name
 
 MAX_LINE_BYTES = 1 << 16
@@ -63,8 +65,12 @@ async def call_socket(
     Raises:
         OSError: No server is listening.
     """
-    with socket_name(path) as name:
-        return await asyncio.open_unix_connection(name, limit=limit)
+    # The descriptor's name fits the limit of 108 bytes, and is no other user's link.
+    descriptor = open_descriptor(path, os.O_PATH)
+    try:
+        return await asyncio.open_unix_connection(f"/proc/self/fd/{descriptor}", limit=limit)
+    finally:
+        os.close(descriptor)
 
 
 async def run_until_disconnect(

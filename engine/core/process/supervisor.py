@@ -8,7 +8,7 @@ import asyncio
 import os
 import signal
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -18,6 +18,7 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
 from engine.core.process.fork_server import ForkedProcess, ForkServer
 from engine.core.process.parent_watch import die_with_parent_hook
 
@@ -64,6 +65,8 @@ class Child:
     task: asyncio.Task[None] | None = field(default=None, repr=False)
     outlives: bool = False
     """Whether the child keeps running if the supervisor is killed, and handles its own shutdown."""
+    isolated_name: str = ""
+    """The name by which the launcher knows the child, if the child can run as a user of its own."""
 
 
 class Supervisor:
@@ -74,14 +77,17 @@ class Supervisor:
         clock: Clock,
         on_change: Callable[[list[ProcessState]], None],
         forks: ForkServer | None = None,
+        start_isolated: Callable[[str, int], Awaitable[ForkedProcess]] | None = None,
     ) -> None:
         """Create a supervisor that calls ``on_change`` whenever a child process starts or exits.
 
         If a fork server is given, it is used to start children that run this Python interpreter.
+        ``start_isolated`` starts those with an ``isolated_name``, given that name and their log.
         """
         self._clock = clock
         self._on_change = on_change
         self._forks = forks
+        self._start_isolated = start_isolated
         self._children: dict[str, Child] = {}
         self._stopping = False
 
@@ -155,7 +161,9 @@ class Supervisor:
     async def _start(self, child: Child) -> None:
         with child.log_file.open("ab") as output:
             ours = child.argv[0] == sys.executable and child.environment is None
-            if self._forks is not None and ours and not child.outlives:
+            if self._start_isolated is not None and child.isolated_name:
+                child.process = await self._start_isolated(child.isolated_name, output.fileno())
+            elif self._forks is not None and ours and not child.outlives:
                 child.process = await self._forks.start(child.argv, output.fileno())
             else:
                 child.process = await asyncio.create_subprocess_exec(
@@ -202,7 +210,7 @@ def write_states(states: list[ProcessState], path: Path) -> None:
 def read_states(path: Path) -> dict[str, ProcessState]:
     """Read the process states from ``path``, by name. Return an empty dict if the file is unreadable."""
     try:
-        states = msgspec.json.decode(path.read_bytes(), type=list[ProcessState])
+        states = msgspec.json.decode(read_file(path), type=list[ProcessState])
     except (OSError, msgspec.DecodeError):
         return {}
     return {state.name: state for state in states}

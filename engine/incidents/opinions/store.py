@@ -10,6 +10,11 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import (
+    make_private_directory,
+    read_file,
+    remove_file,
+)
 from engine.llm.investigation.record import Investigation, InvestigationStatus
 
 DIRECTORY_NAME = "investigations"
@@ -35,11 +40,11 @@ class InvestigationStore:
         Raises:
             OSError: The file cannot be written.
         """
-        self._directory.mkdir(mode=0o700, exist_ok=True)
+        make_private_directory(self._directory)
         path = self._directory / f"{record.id}.json"
         if not path.exists():
             for old in self._paths()[: 1 - MAX_FILES]:
-                old.unlink(missing_ok=True)
+                remove_file(old)
         replace_file(path, msgspec.json.encode(record), mode=PRIVATE)
 
     def enqueue(self, incident: str, now_ms: int, *, fallback_only: bool = False) -> bool:
@@ -88,7 +93,7 @@ class InvestigationStore:
 
 def _decode(path: Path) -> Investigation | None:
     with suppress(Malformed):
-        record = bounded_json.read(path.read_bytes(), Investigation, MAX_JSON_VALUES)
+        record = bounded_json.read(read_file(path), Investigation, MAX_JSON_VALUES)
         if record.id == path.stem:
             return record
     return None

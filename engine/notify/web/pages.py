@@ -47,6 +47,7 @@ class IncidentWebPages:
         self._sheets = IncidentPageStore(journal.sheet)
         self._links = PageLinkSigner(tell.public_url, lambda: load_or_create_link_key(key))
         site = Site(tell.public_url, self._links, self._sheets, take, token_hex, zone_of(tell))
+        self.site = site
         host, _, port = tell.listen.rpartition(":")
         app = None
         if paths is not None:

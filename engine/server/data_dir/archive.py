@@ -17,6 +17,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE
+from engine.core.io.shared_files import open_file
 
 HEADER_FILE = "backup.json"
 FORMAT = 1
@@ -65,7 +66,7 @@ class BackupWriter:
 
     def add_file(self, name: str, path: Path, mode: int = PRIVATE) -> None:
         """Add the file at ``path``, up to its current length."""
-        with path.open("rb") as file:
+        with open_file(path) as file:
             described = _described(name, path.stat().st_size, mode)
             self._archive.addfile(described, _ProgressReader(file, self._told))
 

@@ -17,6 +17,8 @@ from typing import NamedTuple
 from engine.consensus.effects import StableCheckpointRecord
 from engine.consensus.vote_frames import MAGIC, VoteGroupCorrupt, parse_vote_log
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import checked_database, is_isolated, open_file, read_file
+from engine.core.paths import CHARTERS_FILE_NAME, DataPaths
 from engine.server.data_dir.contents import is_temporary, kind_of
 
 SQLITE = b"SQLite format 3\0"
@@ -56,7 +58,9 @@ def files_below(root: Path) -> Iterator[tuple[str, int]]:
 
 def files_to_back_up(root: Path) -> list[str]:
     """Return the files that belong in a backup: all except temporary and automatically recreated ones."""
-    return [
+    # With separate users, this is root's link to the engine's file.
+    linked = [CHARTERS_FILE_NAME] if is_isolated(root) and DataPaths(root).charters.exists() else []
+    return linked + [
         path
         for path, _ in files_below(root)
         if not is_temporary(path) and ((kind := kind_of(path)) is None or kind.in_backup)
@@ -96,7 +100,7 @@ def _take_snapshot(root: Path, held: ExitStack) -> DataDirSnapshot:
     size = 0
     # Read the ledgers first, so that the other files contain everything that the ledgers refer to.
     for name in _ledgers_first(root):
-        with (root / name).open("rb") as file:
+        with open_file(root / name) as file:
             is_database = file.read(len(SQLITE)) == SQLITE
         if is_database:
             databases[name] = _open_read_transaction(root / name)
@@ -109,7 +113,7 @@ def _take_snapshot(root: Path, held: ExitStack) -> DataDirSnapshot:
     for name in others:
         length = (root / name).stat().st_size
         if length <= SMALL_FILE_BYTES or name.endswith("/votes"):
-            read[name] = (root / name).read_bytes()
+            read[name] = read_file(root / name)
             length = len(read[name])
         else:
             large.append(name)
@@ -120,7 +124,9 @@ def _take_snapshot(root: Path, held: ExitStack) -> DataDirSnapshot:
 def _open_read_transaction(path: Path) -> sqlite3.Connection:
     """Open a read transaction that keeps seeing the database at ``path`` as it is now."""
     try:
-        database = sqlite3.connect(path.absolute().as_uri() + "?mode=rw", uri=True)
+        database = sqlite3.connect(
+            checked_database(path).absolute().as_uri() + "?mode=rw", uri=True
+        )
         database.execute("PRAGMA query_only=ON")
         database.execute("BEGIN")
         database.execute("SELECT count(*) FROM sqlite_schema").fetchone()

@@ -1,11 +1,14 @@
 """Sends the external monitor's notifications, using the same notifier code as the engine."""
 
+import os
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
 import aiohttp
 import msgspec
+import structlog
+from msgspec.structs import replace
 
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
@@ -22,6 +25,8 @@ __all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier"]
 
 SituationSource = Callable[[str], EngineStatusReport]
 """A function that takes the monitor's public key in hex and returns the current state."""
+
+log = structlog.get_logger()
 
 
 def read_notify_settings(path: Path) -> NotifierProcessConfig:
@@ -53,6 +58,9 @@ async def run_monitor_notifier(
     The caller passes a function that returns the current outage status, the channel settings, and
     the directory for the delivery journal.
     """
+    if os.geteuid() == 0 and ways.tell is not None and ways.tell.public_url:
+        log.warning("public_url_ignored", fix="run the external monitor as a user other than root")
+        ways = replace(ways, tell=replace(ways.tell, public_url=""))
     paths = DataPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")

@@ -13,6 +13,10 @@ from engine.consensus.bus.remote import RemoteBusServer
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import (
+    make_private_directory,
+    remove_file,
+)
 from engine.core.paths import DataPaths
 from engine.stream.wire import MAX_COMMAND_BYTES
 
@@ -60,11 +64,11 @@ class BusServers:
     def forget(self, node: str) -> None:
         """Delete all bus server records of ``node``: its permission, pending request and active server."""
         for kind in (_ALLOWED, _ACTIVE, _REQUESTED):
-            self._file(node, kind).unlink(missing_ok=True)
+            remove_file(self._file(node, kind))
 
     def _activate(self, node: str, server: RemoteBusServer) -> None:
         self._write(node, _ACTIVE, msgspec.json.encode(server))
-        self._file(node, _REQUESTED).unlink(missing_ok=True)
+        remove_file(self._file(node, _REQUESTED))
 
     def _server(self, node: str, kind: str) -> RemoteBusServer | None:
         try:
@@ -80,7 +84,7 @@ class BusServers:
 
     def _write(self, node: str, kind: str, data: bytes) -> None:
         if self._read(node, kind) != data:
-            self._folder.mkdir(mode=0o700, exist_ok=True)
+            make_private_directory(self._folder)
             replace_file(self._file(node, kind), data, mode=PRIVATE)
 
     def _file(self, node: str, kind: str) -> Path:

@@ -26,6 +26,10 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.shared_files import (
+    make_private_directory,
+    remove_file,
+)
 from engine.core.paths import DataPaths
 from engine.core.signing import Verifier
 from engine.core.types import (
@@ -205,7 +209,7 @@ class Enrolment:
 
     def _keep_request(self, raw: bytes, request: NodeRequest) -> None:
         if request.what_runs().service or request.outside:
-            self._paths.awaited.mkdir(mode=0o700, exist_ok=True)
+            make_private_directory(self._paths.awaited)
             replace_file(_request_path(self._paths, request.name), raw, mode=PRIVATE)
 
     def _note_progress(self, raw: bytes, progress: AgentProgress) -> NodeResponse:
@@ -340,15 +344,15 @@ def _read_config_file(file: Path) -> str:
 
 def expect_node(paths: DataPaths, name: str, awaited: ExpectedNode) -> None:
     """Allow the node ``name`` to send requests to the engine with a one-time key."""
-    paths.awaited.mkdir(mode=0o700, exist_ok=True)
-    _request_path(paths, name).unlink(missing_ok=True)
+    make_private_directory(paths.awaited)
+    remove_file(_request_path(paths, name))
     replace_file(_key(paths, name), msgspec.json.encode(awaited), mode=PRIVATE)
 
 
 def forget_expected_node(paths: DataPaths, name: str) -> None:
     """Remove the one-time key and the stored request of the node ``name``."""
-    _key(paths, name).unlink(missing_ok=True)
-    _request_path(paths, name).unlink(missing_ok=True)
+    remove_file(_key(paths, name))
+    remove_file(_request_path(paths, name))
 
 
 def awaited_key(paths: DataPaths, name: str, now_ms: int) -> bytes:
@@ -383,7 +387,7 @@ def request_of(paths: DataPaths, name: AuthorId) -> bytes:
 
 def set_hosted_agents(paths: DataPaths, name: str, agents: Mapping[AgentId, int]) -> None:
     """Assign ``agents`` to the node ``name``. The mapping gives each agent's generation number."""
-    paths.awaited.mkdir(mode=0o700, exist_ok=True)
+    make_private_directory(paths.awaited)
     replace_file(_hosts(paths, name), msgspec.json.encode(agents), mode=PRIVATE)
 
 

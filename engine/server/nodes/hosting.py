@@ -21,6 +21,8 @@ from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.supervisor import Child, Supervisor
 from engine.core.signing import KeyFileError
 from engine.core.types import AgentId
+from engine.server.isolation.accounts import NODE_BUS
+from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.nodes.join_protocol import AgentProgress, HostedAgent, NodeResponse
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.link import EngineUnavailable
@@ -43,7 +45,10 @@ class HostedProcesses:
         """Create the supervisor, with no processes yet."""
         self._papers = papers
         self._paths = papers.paths
-        self._supervisor = Supervisor(clock, lambda _: None)
+        self._isolated = IsolatedProcesses(self._paths) if self._paths.is_isolated else None
+        start = self._isolated.start_isolated if self._isolated else None
+        self._supervisor = Supervisor(clock, lambda _: None, start_isolated=start)
+        self._exchanging: asyncio.Task[None] | None = None
         self._agents: dict[AgentId, int] = {}
         self._reporting: asyncio.Task[None] | None = None
         self._bus_denied = False
@@ -96,6 +101,8 @@ class HostedProcesses:
                 self._supervisor.add(self._child(agent, generation))
                 await self._stop_reporting()
                 self._reporting = asyncio.create_task(self._report_progress())
+        if self._isolated and self._supervisor.states and self._exchanging is None:
+            self._exchanging = asyncio.create_task(self._isolated.run())
 
     async def _report_progress(self) -> None:
         """Periodically send each local agent's CPU time to the engine, as a sign of startup progress.
@@ -128,22 +135,30 @@ class HostedProcesses:
         prepared = server.prepare_remote_server(self._paths, agents, self._papers.known.person)
         if not runs:
             log_file = self._paths.bus / "nats.err"
-            self._supervisor.add(Child(BUS, list(prepared.argv), log_file))
+            self._supervisor.add(Child(BUS, list(prepared.argv), log_file, isolated_name=NODE_BUS))
             return
         anew = replace(welcome.far, members={}) != replace(before, members={})
         pid = next(it.pid for it in self._supervisor.states if it.name == BUS)
+        if self._isolated:
+            self._isolated.sync()
         if pid:
             os.kill(pid, signal.SIGTERM if anew else signal.SIGHUP)
 
     def _child(self, agent: AgentId, generation: int) -> Child:
         argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(self._paths.root)]
         argv += ["--id", agent, "--generation", str(generation)]
-        return Child(agent, argv, self._paths.agents / f"{agent}.err")
+        name = self._paths.successor(agent, generation).name
+        return Child(agent, argv, self._paths.agent_log(agent), isolated_name=name)
 
     async def stop(self) -> None:
         """Stop all hosted processes."""
         await self._stop_reporting()
         await self._supervisor.stop()
+        if self._exchanging is not None:
+            self._exchanging.cancel()
+            await asyncio.wait({self._exchanging})
+        if self._isolated:
+            self._isolated.close()
 
 
 def _bus_key(paths: DataPaths, user: str) -> BusKey:

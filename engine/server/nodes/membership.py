@@ -47,7 +47,7 @@ class NodeCredentials:
     def __init__(self, paths: DataPaths) -> None:
         """Use the data directory ``paths``, which need not exist yet."""
         self.paths = paths
-        self._known = paths.root / "place.json"
+        self._known = paths.node_membership
 
     def is_there(self) -> bool:
         """Check whether this machine has joined the swarm or has started to."""

@@ -15,6 +15,7 @@ import msgspec
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.synthetic import heartbeats
 from engine.checks.synthetic.heartbeats import JobState
+from engine.checks.synthetic.read.ping_process import PingProcess
 from engine.checks.synthetic.read.ping_server import PingServer
 from engine.checks.synthetic.settings import HeartbeatConfig, host_and_port
 from engine.core.codec import Malformed
@@ -72,12 +73,16 @@ class PingCollector(Collector):
         self._stored = StoredPings()
         self._saved_ms = 0
         self._names: dict[str, str] = {}
-        self._server: PingServer | None = None
+        self._server: PingServer | PingProcess | None = None
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return a finding for each job that is late, has failed or has never pinged."""
         with self._lock:
             now_ms = self._now_ms()
+            if isinstance(self._server, PingProcess) and not self._server.is_running:
+                self._server.stop()
+                self._server = None
+                self._save()
             if self._server is None:
                 self._start(now_ms)
             self._advance(now_ms)
@@ -103,8 +108,9 @@ class PingCollector(Collector):
         except (OSError, Malformed) as error:
             raise CheckUnavailableError(f"The heartbeat URLs cannot be created: {error}") from None
         self._names = {heartbeats.ping_path(secret, it.name): it.name for it in self._jobs}
+        serve = PingServer if os.geteuid() else PingProcess
         try:
-            self._server = PingServer(host_and_port("heartbeat_listen", self._listen), self._ping)
+            self._server = serve(host_and_port("heartbeat_listen", self._listen), self._ping)
         except OSError as error:
             raise CheckUnavailableError(
                 f"Cannot listen on {self._listen} ({error.strerror}). Set heartbeat_listen in "

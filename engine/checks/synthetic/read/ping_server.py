@@ -24,12 +24,21 @@ class PingServer(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
     request_queue_size = MAX_CLIENTS
 
-    def __init__(self, address: tuple[str, int], on_ping: Callable[[str, str], bool]) -> None:
-        """Start to listen. ``on_ping`` gets a job's path and its ending, and returns whether it knows them."""
+    def __init__(
+        self,
+        address: tuple[str, int],
+        on_ping: Callable[[str, str], bool],
+        on_bound: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Start to listen. ``on_ping`` gets a job's path and its ending, and returns whether it knows them.
+
+        ``on_bound`` is called before the first connection is accepted.
+        """
         self.address_family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
         self._on_ping = on_ping
         self._slots = threading.Semaphore(MAX_CLIENTS)
         super().__init__(address, socketserver.BaseRequestHandler)
+        on_bound()
         threading.Thread(target=self.serve_forever, args=(3_600,), daemon=True).start()
 
     def stop(self) -> None:
