@@ -33,6 +33,7 @@ from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
+from engine.notify.web.address import read_web_address
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
 from engine.server.agent_replacement import MAIN
 from engine.server.data_dir.ownership import reclaim_ownership
@@ -114,6 +115,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     # This waits for the actuator's ExecStartPre, which is slow on an overloaded host.
     _run("systemctl", "--no-ask-password", *mode, "start", main.name, timeout_s=None)
     _wait_until_up(paths, main.name, mode)
+    _wait_for_web_server(paths)
     apply_fleet_if_changed(config, paths)
     user = pwd.getpwuid(os.geteuid()).pw_name
     if not is_root and not _enable_linger(user):
@@ -160,7 +162,9 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
     is_root = os.geteuid() == 0
     unit = node_unit_path(folder, SYSTEM if is_root else user_unit_dir())
     argv = (sys.executable, str(MAIN), "join")
-    text = unit_text(argv, "root" if is_root else "", dict(_unit_environment()))
+    # The unit's home directory may differ from this command's, as after ``sudo -E``.
+    variables = dict(_unit_environment()) | {"XDG_STATE_HOME": str(folder.parent.parent.parent)}
+    text = unit_text(argv, "root" if is_root else "", variables)
     print(f"\n{unit}:\n\n{text}", flush=True)
     if not questions.agreed(
         "Create this service, and start it now and at every boot?", default=True
@@ -258,6 +262,15 @@ def _wait_until_up(paths: DataPaths, unit: str, mode: Sequence[str]) -> None:
             raise CommandError(f"the service was installed but did not start. See: {journal}")
         known_pid, reported_s = pid, now_s
         print(still_starting_line(now_s - began_s), flush=True)
+
+
+def _wait_for_web_server(paths: DataPaths) -> None:
+    """Give a separate web server, which starts after the engine and the agents, time to listen."""
+    deadline_s = time.monotonic() + TIMEOUT_S
+    while paths.is_isolated and time.monotonic() < deadline_s:
+        if (address := read_web_address(paths)).local or address.problem:
+            return
+        time.sleep(0.1)
 
 
 def _has_user() -> bool:

@@ -174,8 +174,8 @@ async def _start_engine(
     print(starting_line(config), flush=True)
     paths.make()
     paths.stream_address.unlink(missing_ok=True)
-    with open(
-        _log(paths), "ab", opener=lambda _, flags: open_descriptor(_log(paths), flags)
+    with os.fdopen(
+        open_descriptor(_log(paths), os.O_WRONLY | os.O_CREAT | os.O_APPEND), "ab"
     ) as output:
         engine = await asyncio.create_subprocess_exec(
             *(sys.executable, str(MAIN), "engine", "--config", str(config)),

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
+from pathlib import Path
 
 import msgspec
 
@@ -36,16 +37,21 @@ async def read_actuator_status(paths: DataPaths) -> ActuatorStatus | None:
     """Return the status of the actuator on this machine, or None if no actuator responds."""
     with suppress(OSError, ValueError, msgspec.DecodeError):
         async with asyncio.timeout(TIMEOUT_S):
-            (await call_socket(paths.freeze_socket))[1].close()  # Every release has this socket.
-            try:
-                reader, writer = await call_socket(paths.actuator_socket)
-            except (FileNotFoundError, ConnectionRefusedError):
-                return ActuatorStatus()
-            try:
-                return msgspec.json.decode(await reader.readline(), type=ActuatorStatus)
-            finally:
-                writer.close()
+            await _read_line(paths.freeze_socket)  # Every release rejects an empty request there.
+            with suppress(FileNotFoundError, ConnectionRefusedError):
+                line = await _read_line(paths.actuator_socket)
+                return msgspec.json.decode(line, type=ActuatorStatus)
+            return ActuatorStatus()
     return None
+
+
+async def _read_line(socket: Path) -> bytes:
+    reader, writer = await call_socket(socket)
+    try:
+        writer.write_eof()
+        return await reader.readline()
+    finally:
+        writer.close()
 
 
 def actuator_problem(status: ActuatorStatus | None, version: str, epoch: int) -> str:

@@ -126,4 +126,4 @@ def installation() -> Iterator[Installation]:
             yield host
         finally:
             journal = "journalctl --output cat --lines 30 --unit 'incident-commander*' || true"
-            sys.stdout.write(host.shell(f"{journal}; find /srv -name '*.err' | xargs -r tail -n 6"))
+            sys.stdout.write(host.shell(f"{journal}; find /srv -name '*.err' | xargs -r tail -n 4"))

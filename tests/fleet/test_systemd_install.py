@@ -191,7 +191,7 @@ def test_agents_spread_to_an_installed_node_and_count_each_request_once(host: In
     host.unpack()
     host.install(SETTINGS + ACCESS_LOG.format("web"))
     (token,) = re.findall(
-        r"join (token:\S+)", host.shell("ic node token create app --listen 10.77.0.1:8700")
+        r"join (token:\S+)", host.shell("ic node token create apps --listen 10.77.0.1:8700")
     )
     host.shell(
         f"ic node join {token} --name app --only systemd --no-start --bus 10.77.0.1:8800", NODE_HOME

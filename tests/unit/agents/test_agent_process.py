@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from engine.checks.model import CheckReport, RequestTotals
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.clients import submission_in
 from engine.consensus.ledger.replay import Replay
@@ -17,6 +18,7 @@ from engine.core.codec import decode
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, StateDigestReported, Vitals
 from engine.server.agent_process import Agent
+from engine.telemetry.samples import ChecksObservation
 from tests.cluster_harness import AGENTS, COMMUNICATION, MANIFEST, ClusterHarness, signer_of
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
@@ -74,3 +76,22 @@ async def test_an_agent_reports_its_state_digest_when_one_is_due(
     for entry in chronicle.entries[:last]:
         replay.apply(entry)
     assert said[0] == StateDigestReported(last, digest_of_state(replay.state()))
+
+
+@pytest.mark.parametrize(("is_on_node", "counted"), [(False, 10), (True, 0)])
+async def test_a_nodes_request_totals_do_not_pass_for_those_of_the_engines_host(
+    is_on_node: bool, counted: int, tmp_path: Path
+) -> None:
+    paths = DataPaths(tmp_path / "run").make()
+    if is_on_node:
+        paths.node_membership.touch()
+    process = begun(AGENTS[0], Chronicle(tmp_path), paths, MemoryBus())
+    for at_ms, requests in ((1_000, 500), (2_000, 510)):
+        totals = RequestTotals(service=MANIFEST.service[0].name, requests=requests)
+        process._see_here(ChecksObservation(at_ms, CheckReport(at_ms=at_ms, traffic=(totals,))))
+    running = asyncio.create_task(process.run())
+    await asyncio.sleep(0)
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+    assert sum(it.requests for it in process._window.checks.requests.since(0)) == counted

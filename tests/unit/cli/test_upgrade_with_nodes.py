@@ -1,4 +1,4 @@
-"""``upgrade`` does not leave behind a node whose release cannot read format 4."""
+"""``upgrade`` does not leave behind a node or an actuator with an older release."""
 
 import asyncio
 from pathlib import Path
@@ -8,7 +8,11 @@ import pytest
 from engine.cli import CommandError, upgrade
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
 from engine.consensus.cluster.node_status import NodeInfo
+from engine.core.paths import DataPaths
+from engine.core.process.release import version_running
 from engine.core.types import AuthorId, EnrolledRole, MemberEnrolled
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.server.actuator_status import serve_actuator_status, wait_for_actuator
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.stream.state import ScreenState
 from main import make_parser
@@ -72,3 +76,26 @@ async def test_nodes_of_this_release_do_not_stop_the_upgrade(
         await run_upgrade(instance)
 
     assert instance.council.law.fold == NEWEST.fold
+
+
+async def test_an_actuator_of_an_older_release_stops_the_upgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
+    instance.paths.bus_credential("actuator").touch()
+    async with instance.running(), serve_freeze_socket(instance.paths.freeze_socket, bytes.hex):
+        with pytest.raises(CommandError, match="the actuator runs an older release"):
+            await run_upgrade(instance, "--timeout", "0.1")
+
+    assert instance.council.changes.boundary is None
+
+
+async def test_an_actuator_that_is_down_or_in_an_old_epoch_is_noticed(tmp_path: Path) -> None:
+    paths, version = DataPaths(tmp_path), version_running()
+    assert await wait_for_actuator(paths, version, 1, 0) == "does not respond"
+    async with (
+        serve_actuator_status(paths, lambda: 1),
+        serve_freeze_socket(paths.freeze_socket, bytes.hex),
+    ):
+        assert await wait_for_actuator(paths, version, 1, 0) == ""
+        assert await wait_for_actuator(paths, version, 2, 0) == "is in epoch 1 instead of 2"

@@ -1,6 +1,7 @@
 import os
 import socket
 from http.client import HTTPConnection
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +12,7 @@ from engine.checks.synthetic.read.heartbeats import SECRET_FILE, JobFileCollecto
 from engine.checks.synthetic.settings import HeartbeatConfig
 from engine.cli.doctor_heartbeats import examine_heartbeats
 from engine.core.paths import DataPaths
+from tests.until import wait_until
 
 INFO, WARNING, CRITICAL = FindingSeverity
 MINUTE_MS = 60_000
@@ -123,3 +125,14 @@ def test_the_newest_file_that_is_not_empty_counts(tmp_path):
         (tmp_path / name).write_text(data)
         os.utime(tmp_path / name, (hour * 3_600,) * 2)
     assert [severities(it) for it in (25, 26, 50)] == [[], [WARNING], [CRITICAL]]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_root_leaves_the_port_to_an_unprivileged_child_and_restarts_it(receiver):
+    server = receiver.collector._server
+    assert "Uid:\t65534\t65534\t65534" in Path(f"/proc/{server._process.pid}/status").read_text()
+    before = receiver.ping()
+    server._process.kill()
+    wait_until(lambda: not server.is_running)
+    receiver.after(0)
+    assert receiver.ping() == before
