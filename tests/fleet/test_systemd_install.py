@@ -132,10 +132,16 @@ def test_each_process_has_its_own_user_and_fixes_replacements_and_backups_work(
     host.shell(f"ic admin backup /srv/backup; ic admin uninstall {CONFIG}")
     assert_nothing_is_left(host)
     host.shell(f"rm -r {DATA}; ic admin restore /srv/backup {DATA}")
-    host.install()
+    host.install(SETTINGS + EVERY_LISTENER)
     assert_isolated(host, DATA, 6)
     assert not [*filter(secret.fullmatch, host.accessible(host.pid_of(UNIT), "-r"))]
     host.crash_and_wait_for_fix()
+
+    # The page of an open incident needs both the notifier's data and the engine's timeline.
+    host.shell("ic freeze")
+    host.machine.kill("web.service")
+    entry = f"""curl -fsS {link} | grep -oP 'broken" href="\\K[^"]+' | head -1"""
+    host.wait_for(f"curl -fsS http://127.0.0.1:4330/$({entry}) | grep Timeline")
 
 
 def test_an_upgrade_from_the_previous_release_restarts_the_actuator_and_a_fix_runs(

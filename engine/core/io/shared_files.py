@@ -110,7 +110,8 @@ def read_secret(path: Path) -> tuple[bytes, bool]:
         # The only member of an inbox's group is the recipient.
         others = 0o077 if copy == path else 0o007
         # Windows reports every file as readable by others. There, the directory restricts access.
-        return file.read(), bool(os.fstat(file.fileno()).st_mode & others) and os.name == "posix"
+        has_modes = sys.platform != "win32"
+        return file.read(), has_modes and bool(os.fstat(file.fileno()).st_mode & others)
 
 
 def read_regular_file(path: Path, max_bytes: int) -> bytes:

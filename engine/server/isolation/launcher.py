@@ -79,7 +79,7 @@ def _enter(
     if not os.read(0, 1):  # The supervisor sends one byte when it has filled the inbox.
         sys.exit()
     if bus is not None:
-        os.execv(bus, [bus, "--config", granted(paths.bus / "nats.conf")])  # noqa: S606
+        os.execv(bus, (bus, "--config", granted(paths.bus / "nats.conf")))  # noqa: S606
     return "/", argv
 
 

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from engine.core import signing
+from engine.core.io import shared_files
 from engine.core.io.files import PRIVATE, atomic_directory, replace_file
 
 
@@ -103,5 +104,5 @@ def test_a_key_is_accepted_on_systems_without_file_modes(
     with pytest.raises(signing.KeyFileError, match="other users can read"):
         signing.Ed25519Signer.load(tmp_path / "own.key")
 
-    monkeypatch.setattr(signing, "os", SimpleNamespace(name="nt"))
+    monkeypatch.setattr(shared_files, "sys", SimpleNamespace(platform="win32"))
     assert signing.Ed25519Signer.load(tmp_path / "own.key").public_key == made.public_key

@@ -42,7 +42,7 @@ def test_every_path_that_the_program_knows_is_in_the_table() -> None:
     for name, member in vars(DataPaths).items():
         if isinstance(member, property):
             path = getattr(paths, name)
-            if path.suffix and path.suffix != ".sock":
+            if isinstance(path, Path) and path.suffix and path.suffix != ".sock":
                 missing += [name] if kind_of(path.relative_to("/run").as_posix()) is None else []
     assert missing == []
 
