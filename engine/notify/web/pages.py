@@ -51,6 +51,7 @@ class IncidentWebPages:
             tell.public_url, lambda: load_or_create_link_key(key), revocations
         )
         site = Site(tell.public_url, self._links, self._sheets, take, token_hex, zone_of(tell))
+        self.site = site
         host, _, port = tell.listen.rpartition(":")
         app = None
         if paths is not None:
