@@ -12,6 +12,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.traffic.readings import FailedRequests, ServiceSockets
 
 
 class CheckUnavailableError(Exception):
@@ -82,6 +83,8 @@ class CollectorResult(msgspec.Struct, frozen=True):
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
     """The part of the machine's usage that this collector measures."""
+    failed: tuple[FailedRequests, ...] = ()
+    sockets: tuple[ServiceSockets, ...] = ()
 
 
 class Collector(ABC):

@@ -9,6 +9,7 @@ from engine.checks.host.collectors import host_collectors
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.checks.traffic.read.sockets import SocketCollector
 
 
 def machine_collectors(
@@ -26,4 +27,6 @@ def machine_collectors(
         yield from host_collectors(config.expendable)
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
+    if services:
+        yield SocketCollector()
     yield TrafficCollector(config.traffic, traffic)

@@ -5,6 +5,7 @@ from enum import IntEnum, StrEnum
 import msgspec
 
 from engine.checks.fix_readings import CertificateFix, Cleanup
+from engine.checks.traffic.readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 
 MAX_FINDINGS = 128
@@ -204,6 +205,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The node's name. Empty for the engine's own machine."""
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage = HostUsage()
+    failed: tuple[FailedRequests, ...] = ()
+    sockets: tuple[ServiceSockets, ...] = ()
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

@@ -18,6 +18,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.traffic.readings import MAX_READINGS, FailedRequests, ServiceSockets
 
 MAX_DETAILS = 12
 """Maximum number of detail lines in one finding."""
@@ -40,6 +41,8 @@ class _CollectorState:
     unavailable: tuple[CollectorStatus, ...] = ()
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
+    failed: tuple[FailedRequests, ...] = ()
+    sockets: tuple[ServiceSockets, ...] = ()
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -75,6 +78,9 @@ class ReportBuilder:
         state.findings = {it.identity: it for it in dated}
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
+        ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
+        failed = tuple(it for it in result.failed if (it.service, it.name) not in ignored)
+        state.failed, state.sockets = failed[:MAX_READINGS], result.sockets[:MAX_READINGS]
         state.unavailable = tuple(
             replace(it, error=self._text(it.error) or "the check cannot run")
             for it in result.unavailable[:MAX_FINDINGS]
@@ -113,6 +119,8 @@ class ReportBuilder:
             traffic=tuple(totals for it in working for totals in it.traffic),
             routes=tuple(route for it in working for route in it.routes),
             usage=_combined(it.usage for it in working if it.usage is not None),
+            failed=tuple(reading for it in working for reading in it.failed),
+            sockets=tuple(reading for it in working for reading in it.sockets),
         )
 
     def _text(self, text: str) -> str:

@@ -22,6 +22,7 @@ from engine.checks.model import (
     SessionTarget,
 )
 from engine.checks.registry import CHECKS
+from engine.checks.traffic.readings import MAX_READINGS, FailedRequests, ServiceSockets
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
@@ -199,6 +200,20 @@ class CheckResults:
     def critical(self, now_ms: int) -> list[TrackedFinding]:
         """Return the current findings that are critical."""
         return [it for it in self.current(now_ms) if it.is_critical]
+
+    def failed_requests(self, now_ms: int) -> list[FailedRequests]:
+        """Return what has failed in access logs and has not recovered, with its ages as of ``now_ms``."""
+        return [
+            replace(it, age_ms=it.age_ms + now_ms - at_ms, idle_ms=it.idle_ms + now_ms - at_ms)
+            for at_ms, report in self._reports.values()
+            for it in report.failed[:MAX_READINGS]
+        ]
+
+    def sockets(self, service: str, now_ms: int) -> ServiceSockets:
+        """Return the current reading of the sockets of ``service``, which is empty if there is none."""
+        current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
+        found = (it for report in current for it in report.sockets if it.service == service)
+        return next(found, ServiceSockets(service=service))
 
     def is_reporting(self, now_ms: int) -> bool:
         """Check whether any machine's checks have reported within ``REPORT_STALE_MS``."""

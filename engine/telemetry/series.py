@@ -30,6 +30,10 @@ its only CPU.
 PRIOR_REQUESTS = 200.0
 PRIOR_SHARE = 0.005
 """Prior error share of a link without history: one request in 200."""
+WORKING_CALLS, WORKING_SHARE = 30, 0.02
+"""A link is known to work once this many recent calls had at most this share of failures."""
+OUTAGE_FAILURES, OUTAGE_SHARE = 5, 0.1
+"""On a link that has worked, this many recent failures with this share are never learned."""
 
 
 class Counts(msgspec.Struct, frozen=True, gc=False):
@@ -139,6 +143,7 @@ class LinkSeries:
         self._totals: deque[tuple[int, ...]] = deque()
         self._last_raw: tuple[int, ...] = ()
         self._folded_to_ms = 0
+        self._has_worked = False
 
     def __len__(self) -> int:
         return len(self._times)
@@ -220,8 +225,17 @@ class LinkSeries:
     def _learn(self, now_ms: int) -> None:
         """Update the baseline with the call counts that are now more than 15 seconds old."""
         for step in self.steps(self._folded_to_ms, now_ms - BASELINE_DELAY_MS):
-            self.habit.learn(step.counts)
+            if not self._has_worked:
+                past = self.counts(0, step.end_ms)
+                is_clean = past.failures <= WORKING_SHARE * past.attempts
+                self._has_worked = is_clean and past.attempts >= WORKING_CALLS
+            if not (self._has_worked and step.counts.failures and self._is_outage(now_ms)):
+                self.habit.learn(step.counts)
             self._folded_to_ms = step.end_ms
+
+    def _is_outage(self, now_ms: int) -> bool:
+        recent = self.counts(0, now_ms)
+        return recent.failures >= max(OUTAGE_FAILURES, OUTAGE_SHARE * recent.attempts)
 
     def counts(self, from_ms: int, to_ms: int) -> Counts:
         """Return the number of requests, errors and other events between ``from_ms`` and ``to_ms``.

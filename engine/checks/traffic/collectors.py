@@ -18,7 +18,13 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic.catalogue import CHECKS
-from engine.checks.traffic.findings import ALL_ROUTES, SAMPLING, LogContext, log_findings
+from engine.checks.traffic.findings import (
+    ALL_ROUTES,
+    SAMPLING,
+    LogContext,
+    failed_requests,
+    log_findings,
+)
 from engine.checks.traffic.formats import Request
 from engine.checks.traffic.monitor import LogMonitor, Reading
 from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
@@ -144,6 +150,11 @@ class TrafficCollector(Collector):
                 tuple(self._traffic()),
                 tuple(self._unavailable(context)),
                 routes=self._recent_routes(context.now_ms),
+                failed=tuple(
+                    it
+                    for log in self._logs.values()
+                    for it in failed_requests(log.monitor, self._context(log, context.now_ms))
+                ),
             )
 
     def statistics(
@@ -397,18 +408,21 @@ class TrafficCollector(Collector):
                 duration_ms=duration_ms,
             )
 
-    def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
-        if not log.has_requests:
-            return
-        context = LogContext(
+    def _context(self, log: _Log, now_ms: int) -> LogContext:
+        return LogContext(
             now_ms=now_ms,
             service=log.service,
             command=log.command,
             resolve=partial(self._resolve, log.service),
             is_entry=self._is_entry(log.service),
             restarted_ms=self._last_restart_ms(log.service),
+            is_web_server=log.service in self._found and bool(self._found[log.service].server),
         )
-        yield from log_findings(log.monitor, context)
+
+    def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
+        if not log.has_requests:
+            return
+        yield from log_findings(log.monitor, self._context(log, now_ms))
         if now_ms - log.skipped_ms < SAMPLING_SHOWN_MS:
             yield CheckFinding(
                 check=SAMPLING.id,

@@ -18,7 +18,11 @@ MIN_NORMAL_SHARE = 0.01
 FALSE_ALARM_INTERVAL_S = 30 * 86_400
 MIN_THRESHOLD = 12.0
 RECOVERY_THRESHOLD = 6.0
+MIN_RECOVERY_SCORE = 2.0
+"""The least evidence of a recovery: one success after a total outage, or six if a third failed."""
 MIN_BAD_REQUESTS = 4
+MIN_BASELINE_REQUESTS = 50
+"""A baseline of fewer requests may be far too low, so it also learns during a suspected rise."""
 LEARNING_MS = 20_000
 """The first requests of a log define the normal share and are not tested."""
 BASELINE_DELAY_MS = 60_000
@@ -26,10 +30,13 @@ BASELINE_DELAY_MS = 60_000
 BASELINE_HALF_LIFE_MS = 6 * 3_600_000
 MIN_QUIET_MS, MAX_QUIET_MS = 10_000, 120_000
 """An episode ends after six usual intervals without a bad request, within these bounds."""
+AWAIT_SUCCESS_MS = 600_000
+"""How long after the last bad request a success is awaited. After that, the state is unknown."""
 MIN_RECOVERY_MS = 3_000
 MIN_BAD_RUNS = 3
 """Bad requests must be seen in this many readings. Two short bursts are not an outage."""
 CLIENTS_PER_READING = 16
+MAX_COUNTED_ROUTES = 256
 WINDOW_MS = 60_000
 """The figures of a long episode cover this much time."""
 
@@ -56,15 +63,21 @@ class Episode:
     def __init__(self, now_ms: int) -> None:
         self.started_ms = self.last_bad_ms = now_ms
         self.bad_runs = 0
+        self.bad_by_route = Counter[str]()
         self.is_significant = False
         """Whether the score has reached the threshold, even if only in a short burst."""
         self._recent: deque[tuple[int, Outcomes]] = deque()
 
     def add(self, now_ms: int, outcomes: Outcomes) -> None:
         """Record the ``outcomes`` of one reading."""
+        if not outcomes.bad + outcomes.good:
+            return
         if outcomes.evidence:
             self.last_bad_ms = now_ms
             self.bad_runs += 1
+            for (route, _, _), count in outcomes.labels.items():
+                if route in self.bad_by_route or len(self.bad_by_route) < MAX_COUNTED_ROUTES:
+                    self.bad_by_route[route] += count
         outcomes.bad_clients = Counter(dict(outcomes.bad_clients.most_common(CLIENTS_PER_READING)))
         outcomes.good_clients = set(islice(outcomes.good_clients, 4))
         self._recent.append((now_ms, outcomes))
@@ -108,12 +121,25 @@ class Episode:
 class CusumTest:
     """Tests whether the share of bad requests of one route or upstream is above its normal share."""
 
-    def __init__(self, rises: Iterable[float], min_duration_ms: int, first_ms: int) -> None:
+    def __init__(
+        self,
+        rises: Iterable[float],
+        min_duration_ms: int,
+        first_ms: int,
+        *,
+        needs_success: bool = False,
+    ) -> None:
         """Test for each of ``rises``, the shares of normally good requests that turn bad.
 
         An alarm needs bad requests over ``min_duration_ms``. ``first_ms`` is the time of the log's
-        first request.
+        first request. With ``needs_success``, the log's other requests do not end an episode.
         """
+        self.is_passing = True
+        """Whether most requests were good in the newest reading that had any."""
+        self.has_recovered = False
+        """Whether good requests ended the last episode, and not only the lack of bad ones."""
+        self._needs_success = needs_success
+        self._ends_with_success = False
         self.is_alarmed = False
         self.episode: Episode | None = None
         self._scores = dict.fromkeys(rises, 0.0)
@@ -137,32 +163,61 @@ class CusumTest:
         ``served_ms`` is when the log last showed any successful request. A log that has gone silent
         does not show a recovery.
         """
-        if self.episode is not None and now_ms - self.episode.last_bad_ms > MAX_QUIET_MS:
-            self.reset()
+        if self.episode is not None:
+            # An alarm outlasts the agents' wait, so that they do not take its end for a success.
+            awaited_ms = AWAIT_SUCCESS_MS * (2 if self.is_alarmed else 1)
+            limit_ms = awaited_ms if self._awaits_success else MAX_QUIET_MS
+            if now_ms - self.episode.last_bad_ms > limit_ms:
+                self.reset()
+        if outcomes.good or outcomes.evidence:
+            self.is_passing = outcomes.good > outcomes.evidence
+            if self._ends_with_success and not outcomes.evidence:
+                self.reset()
+            self._ends_with_success = False
         if outcomes.bad + outcomes.good and not self.is_alarmed:
             self._pending.append((now_ms, outcomes.bad, outcomes.bad + outcomes.good))
         is_learning = now_ms < self._learning_until_ms
         if self.episode is None and (is_learning or not outcomes.evidence):
             self._learn(now_ms)
             return
-        self._learn(now_ms - BASELINE_DELAY_MS)
+        is_suspect = self._all >= MIN_BASELINE_REQUESTS or not self.is_passing
+        self._learn(now_ms - (AWAIT_SUCCESS_MS if is_suspect else BASELINE_DELAY_MS))
         episode = self.episode = self.episode or Episode(now_ms)
         episode.add(now_ms, outcomes)
         # Half a bad request is added (Jeffreys' prior), so that a short history is not overrated.
         normal = min(0.99, max(MIN_NORMAL_SHARE, (self._bad + 0.5) / (self._all + 1)))
-        if served_ms - episode.last_bad_ms > episode.quiet_limit_ms:
-            self.reset()
-        elif self.is_alarmed:
+        is_quiet = served_ms - episode.last_bad_ms > episode.quiet_limit_ms
+        if self.is_alarmed:
             self._test_recovery(now_ms, episode, outcomes, normal)
         else:
             self._test_rise(now_ms, episode, outcomes, normal)
+        if is_quiet and self.episode is not None and not self._awaits_success:
+            self.reset()
 
     def reset(self) -> None:
         """End the current episode of bad requests. A significant burst, as during a restart, stays out of the baseline."""
-        if self.episode is not None and self.episode.is_significant:
-            self._pending.clear()
+        is_likely = max(self._scores.values()) >= MIN_THRESHOLD / 2
+        if self.episode is not None and (self.episode.is_significant or is_likely):
+            self.exclude_recent()
+        self.has_recovered = self._recovery >= MIN_RECOVERY_SCORE
         self.is_alarmed, self.episode, self._recovery = False, None, 0.0
+        self._ends_with_success = False
         self._scores = dict.fromkeys(self._scores, 0.0)
+
+    def exclude_recent(self) -> None:
+        """Keep the requests that are not yet in the baseline out of it."""
+        self._pending.clear()
+
+    def await_success(self, started_ms: int) -> None:
+        """Continue the alarm of a wider outage, which began at ``started_ms``, until a request succeeds."""
+        if self.episode is not None:
+            self.episode.started_ms = min(self.episode.started_ms, started_ms)
+            self.is_alarmed = self.episode.is_significant = self._ends_with_success = True
+
+    @property
+    def _awaits_success(self) -> bool:
+        is_shown = self._recovery >= MIN_RECOVERY_SCORE if self.is_alarmed else self.is_passing
+        return self._needs_success and not is_shown
 
     def _learn(self, until_ms: int) -> None:
         while self._pending and self._pending[0][0] <= until_ms:

@@ -8,9 +8,10 @@ import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.traffic.clients import MAX_CLIENTS
-from engine.checks.traffic.cusum import MIN_NORMAL_SHARE, CusumTest, Outcomes
+from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
+from engine.checks.traffic.readings import FailedRequests
 from engine.checks.traffic.routes import OTHER_ROUTES
 from engine.checks.traffic.silence import MIN_CLIENTS
 from engine.checks.traffic.upstreams import NO_SERVER, Upstream
@@ -119,15 +120,13 @@ class LogContext(msgspec.Struct, frozen=True, kw_only=True):
     """Whether users call the service directly. Otherwise its clients are proxies."""
     restarted_ms: int = 0
     """When the service or one that it depends on last started or stopped a process."""
+    is_web_server: bool = False
 
 
 def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
     """Return one log's findings. Each names the most specific thing that fails: a replica, a route or the site."""
-    found = [
-        *_rises(monitor, log, lambda it: it.errors, _error_finding),
-        *_rises(monitor, log, lambda it: it.latency, _latency_finding),
-        *_unserved(monitor, log),
-    ]
+    found = [_unless_past(it, rise, log) for rise, it in _all_rises(monitor, log)]
+    found += _unserved(monitor, log)
     if silence := monitor.silence.silence(log.now_ms):
         is_sure = log.is_entry and silence.clients >= MIN_CLIENTS
         found.append(
@@ -148,6 +147,22 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
     return found
 
 
+def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequests]:
+    """Yield what has failed for users and not recovered, also during a restart or without requests."""
+    for rise, finding in _all_rises(monitor, log):
+        if finding.severity is FindingSeverity.CRITICAL:
+            upstream = rise.by(1)[0][0]
+            yield FailedRequests(
+                service=finding.service,
+                name=rise.object.name,
+                status=int(rise.by(2)[0][0]),
+                age_ms=log.now_ms - rise.started_ms,
+                idle_ms=log.now_ms - rise.last_bad_ms,
+                proxy=log.service if upstream or log.is_web_server else "",
+                is_guess=log.resolve(upstream).is_guess,
+            )
+
+
 class _Rise(msgspec.Struct, frozen=True):
     """A confirmed increase in the share of failed or slow requests."""
 
@@ -161,6 +176,10 @@ class _Rise(msgspec.Struct, frozen=True):
     @property
     def share(self) -> float:
         return self.outcomes.bad / max(1, self.outcomes.bad + self.outcomes.good)
+
+    @property
+    def last_bad_ms(self) -> int:
+        return self.test.episode.last_bad_ms if self.test.episode is not None else self.started_ms
 
     def by(self, field: int) -> list[tuple[str, int]]:
         """Count the bad requests by route (0), upstream (1) or status (2), most frequent first."""
@@ -181,15 +200,36 @@ def _rise_of(kind: str, name: str, series: Series, test: CusumTest, now_ms: int)
     return rise if rise.outcomes.labels else None
 
 
+def _all_rises(monitor: LogMonitor, log: LogContext) -> Iterator[tuple[_Rise, CheckFinding]]:
+    yield from _rises(monitor, log, lambda it: it.errors, _error_finding)
+    yield from _rises(monitor, log, lambda it: it.latency, _latency_finding)
+
+
+def _unless_past(finding: CheckFinding, rise: _Rise, log: LogContext) -> CheckFinding:
+    """Make ``finding`` informational if it does not show that requests fail now."""
+    if log.now_ms - rise.last_bad_ms > MAX_QUIET_MS:
+        detail = "Too few requests have arrived since then to show a recovery."
+    elif _is_restart(rise, log):
+        detail = "A service is restarting."
+    else:
+        return finding
+    return msgspec.structs.replace(
+        finding, severity=FindingSeverity.INFO, details=(detail, *finding.details)
+    )
+
+
 def _rises(
     monitor: LogMonitor,
     log: LogContext,
     test_of: Callable[[Series], CusumTest],
     describe: Callable[[_Rise, LogContext], CheckFinding],
-) -> list[CheckFinding]:
+) -> list[tuple[_Rise, CheckFinding]]:
     def confirmed(kind: str, table: dict[str, Series]) -> list[_Rise]:
         rises = (_rise_of(kind, name, it, test_of(it), log.now_ms) for name, it in table.items())
-        return sorted(filter(None, rises), key=lambda it: -it.outcomes.bad)
+        past_ms = log.now_ms - MAX_QUIET_MS
+        return sorted(
+            filter(None, rises), key=lambda it: (it.last_bad_ms < past_ms, -it.outcomes.bad)
+        )
 
     routes = confirmed("route", monitor.routes)
     sites = confirmed("route", {ALL_ROUTES: monitor.site})
@@ -215,15 +255,15 @@ def _rises(
                 site.window_s,
             )
         chosen = [site] if site.outcomes.labels else sites
-    found = [describe(it, log) for it in chosen]
+    found = [(it, describe(it, log)) for it in chosen]
     if not log.is_entry or monitor.silence.recent_clients < MIN_CLIENTS:
         return found
     # Anybody can repeat a failing request on a route that nobody else is using. That must not page.
     return [
-        msgspec.structs.replace(it, severity=min(it.severity, FindingSeverity.WARNING))
+        (rise, msgspec.structs.replace(it, severity=min(it.severity, FindingSeverity.WARNING)))
         if it.limit == 1 and _is_one_client(rise)
-        else it
-        for it, rise in zip(found, chosen, strict=True)
+        else (rise, it)
+        for rise, it in found
     ]
 
 
@@ -281,8 +321,7 @@ def _is_restart(rise: _Rise, log: LogContext) -> bool:
     return (
         2 * rise.outcomes.unanswered >= rise.outcomes.bad
         and log.restarted_ms >= rise.started_ms - RESTART_GRACE_MS
-        and rise.test.episode is not None
-        and rise.test.episode.last_bad_ms - rise.started_ms < RESTART_GRACE_MS
+        and rise.last_bad_ms - rise.started_ms < RESTART_GRACE_MS
     )
 
 
@@ -297,11 +336,9 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
     details += [f"{count} through {name}" for name, count in rise.by(1)[:3] if name]
     if is_one_client:
         details.insert(0, "Only one client is affected.")
-    if is_restart := _is_restart(rise, log):
-        details.insert(0, "A service is restarting.")
     return CheckFinding(
         check=check.id,
-        severity=FindingSeverity.INFO if is_one_client or is_restart else FindingSeverity.CRITICAL,
+        severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
         object=rise.object,
         summary=summary,
         next_command=log.command,

@@ -8,7 +8,7 @@ from itertools import groupby, islice
 import msgspec
 
 from engine.checks.traffic.clients import MAX_CLIENTS, ClientResolver, is_health_path, is_robot
-from engine.checks.traffic.cusum import CusumTest, Outcomes
+from engine.checks.traffic.cusum import CusumTest, Episode, Outcomes
 from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request, stamp_seconds
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import OTHER_ROUTES, UNSERVED_ROUTES, RouteTable, path_of
@@ -37,6 +37,9 @@ Its client has probably given up, which a proxy often does not notice, so the lo
 """
 MAX_UPSTREAMS = 64
 MAX_LABELS = 32
+MAX_AWAITED_ROUTES = 3
+MIN_AWAITED_SHARE = 0.05
+"""A route with a smaller share of an outage's failures does not have to show the recovery itself."""
 RARE_REQUESTS = 5
 RARE_IDLE_MS, IDLE_MS = 600_000, 25 * 3_600_000
 """Time without requests after which a route is forgotten, if it is rare or otherwise."""
@@ -64,9 +67,9 @@ class Reading(msgspec.Struct, gc=False):
 class Series:
     """The request statistics and the error and latency tests of one route, one upstream or a whole log."""
 
-    def __init__(self, first_ms: int, now_ms: int) -> None:
-        self.errors = CusumTest(ERROR_RISES, ERROR_DURATION_MS, first_ms)
-        self.latency = CusumTest(SLOW_RISES, SLOW_DURATION_MS, first_ms)
+    def __init__(self, first_ms: int, now_ms: int, *, is_route: bool = False) -> None:
+        self.errors = CusumTest(ERROR_RISES, ERROR_DURATION_MS, first_ms, needs_success=is_route)
+        self.latency = CusumTest(SLOW_RISES, SLOW_DURATION_MS, first_ms, needs_success=is_route)
         self.tests = (self.errors, self.latency)
         self.history = TrafficHistory()
         self.first_ms = self.last_ms = now_ms
@@ -167,7 +170,7 @@ class LogMonitor:
                 _merge(total, cell)
         if site.errors.good:
             self._served_ms = now_ms
-        site_was_failing = self.site.errors.is_alarmed
+        outages = [it.episode if it.is_alarmed else None for it in self.site.tests]
         alarmed = [
             (name, index)
             for name, it in self.routes.items()
@@ -178,15 +181,29 @@ class LogMonitor:
         for table, readings in ((self.routes, by_route), (self.upstreams, by_upstream)):
             for name, series in table.items():
                 series.update(now_ms, readings.get(name), weight, self._served_ms)
-                if site_was_failing and not self.site.errors.is_alarmed:
-                    _end_with_site(series, now_ms)
         for name, index in alarmed:
-            if not self.routes[name].tests[index].is_alarmed:
-                for series in (self.site, *self.upstreams.values()):
+            for series in (self.site, *self.upstreams.values()):
+                series.tests[index].exclude_recent()
+                if not self.routes[name].tests[index].is_alarmed:
                     _end_with_route(series.tests[index], name)
+        for index, outage in enumerate(outages):
+            if outage is not None and not self.site.tests[index].is_alarmed:
+                self._end_outage(outage, index, now_ms)
         if now_ms - self._expired_ms >= 60_000:
             self._expire(now_ms)
         return by_upstream
+
+    def _end_outage(self, outage: Episode, index: int, now_ms: int) -> None:
+        """End the alarms of a site-wide outage, except on the routes that have yet to show a success."""
+        routes = {name: it.tests[index] for name, it in self.routes.items()}
+        awaited = _awaited_routes(outage, routes)
+        has_recovered = self.site.tests[index].has_recovered
+        for test in (*routes.values(), *(it.tests[index] for it in self.upstreams.values())):
+            if test in awaited:
+                test.await_success(outage.started_ms)
+            elif has_recovered and test.episode is not None and test.episode.last_bad_ms < now_ms:
+                test.exclude_recent()
+                test.reset()
 
     def _count_all(
         self, now_ms: int, requests: Iterable[Request], weight: float
@@ -231,7 +248,7 @@ class LogMonitor:
         route = self._table.route_of(request.method, path, is_served=is_served)
         series = self.routes.get(route)
         if series is None:
-            series = self.routes[route] = Series(self._first_ms, now_ms)
+            series = self.routes[route] = Series(self._first_ms, now_ms, is_route=True)
         upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
         cell, client = cells[route, upstream], self._clients.client_of(request)
         cell.requests += 1
@@ -282,6 +299,7 @@ class LogMonitor:
             for name, it in self.routes.items()
             if now_ms - it.last_ms
             > (IDLE_MS if it.is_served and it.requests >= RARE_REQUESTS else RARE_IDLE_MS)
+            and not any(test.is_alarmed for test in it.tests)
         ]
         if unused:
             self._table.remove(unused)
@@ -307,11 +325,24 @@ def _evidence_of(request: Request, route: Series) -> float:
     return 0.0 if 0 <= request.duration_ms < PATIENCE_MS else 0.6
 
 
-def _end_with_site(series: Series, now_ms: int) -> None:
-    """Mark a route as recovered when a site-wide failure ends, without waiting for the route's next requests."""
-    episode = series.errors.episode
-    if episode is not None and episode.last_bad_ms < now_ms:
-        series.errors.reset()
+def _awaited_routes(outage: Episode, routes: dict[str, CusumTest]) -> list[CusumTest]:
+    """Return the tests of the routes that must still succeed before ``outage`` is over.
+
+    These are its main routes, and enough others to cover most of its failures.
+    """
+    failures = outage.bad_by_route
+    total = failures.total()
+    silent = [
+        (routes[name], count)
+        for name, count in failures.most_common()
+        if name in routes and not routes[name].is_passing
+    ]
+    unverified, awaited = sum(count for _, count in silent), list[CusumTest]()
+    for test, count in silent[:MAX_AWAITED_ROUTES]:
+        if 2 * unverified >= total or (test.is_alarmed and count >= MIN_AWAITED_SHARE * total):
+            awaited.append(test)
+            unverified -= count
+    return awaited
 
 
 def _end_with_route(test: CusumTest, route: str) -> None:

@@ -32,6 +32,8 @@ class Upstream(msgspec.Struct, frozen=True):
 
     service: str = ""
     replica: str = ""
+    is_guess: bool = False
+    """Whether ``service`` is merely the only known backend of the proxy."""
 
 
 def resolve_upstream(
@@ -54,11 +56,11 @@ def resolve_upstream(
     if len({it.service for it in matches}) == 1:
         return Upstream(matches[0].service, matches[0].replica if len(matches) == 1 else "")
     candidates = [it for it in services if it.name != proxy.name and not it.is_job]
-    return Upstream(
-        _only(it.name for it in candidates if is_address and _has_health_at(it, host, int(port)))
-        or _named_in(host if is_address else name, proxy, candidates)
-        or only_dependency(proxy, services)
-    )
+    named = _only(
+        it.name for it in candidates if is_address and _has_health_at(it, host, int(port))
+    ) or _named_in(host if is_address else name, proxy, candidates)
+    guess = only_dependency(proxy, services)
+    return Upstream(named) if named else Upstream(guess, is_guess=bool(guess))
 
 
 def only_dependency(proxy: ServiceTarget, services: Sequence[ServiceTarget]) -> str:
