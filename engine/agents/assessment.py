@@ -12,6 +12,7 @@ from engine.agents.full_databases import restarts_full_database
 from engine.agents.judgement import PlanJudgement
 from engine.agents.orchestrator_findings import reject_if_operator_needed
 from engine.agents.past_attempts import restarted_services
+from engine.agents.plan_doubts import ignores_doubt
 from engine.agents.repair_fit import is_remedy_for
 from engine.agents.scope import suspects
 from engine.agents.suppression import is_plan_blocked
@@ -34,6 +35,8 @@ def assess_plan(
     ``cause`` is the finding that explains the incident, if this agent knows one.
     """
     if not has_valid_expiry(plan, council, now_ms, incident):
+        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+    if ignores_doubt(plan, IncidentView(incident, council, window, cause, now_ms)):
         return PlanJudgement(AssessmentVerdict.REJECT, 0)
     if guarded.is_guarded(plan):
         judgement = guarded.assess(plan, IncidentView(incident, council, window, cause, now_ms))

@@ -21,6 +21,7 @@ from engine.agents.recovery import (
     Leftovers,
     are_healthy,
 )
+from engine.agents.recovery_evidence import RecoveryEvidence
 from engine.agents.scope import causes_of, scope_of
 from engine.agents.sources import unrecovered_sources
 from engine.agents.verification import is_over
@@ -68,20 +69,24 @@ class IncidentEndings:
         self._council = council
         self._window = window
         self._findings = findings
+        self.evidence = RecoveryEvidence(council, window, findings)
         self._cleared: dict[IncidentKey, _ClearedCause] = {}
         self._recoveries: dict[IncidentKey, _Recovery] = {}
         self._clean_ms: dict[IncidentKey, int] = {}
         """When the data since each incident's fix last showed no failure."""
+        self._awaited_ms: dict[IncidentKey, int] = {}
+        """When each incident's fix last lacked nothing but a successful request."""
 
     def has_ended(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether ``incident`` has ended, by the data after ``since_ms``. Call this at each step."""
+        may_end = not self.evidence.awaits_success(incident, now_ms)
         finding = incident_cause(self._council, incident).finding
         if finding is None or not self._has_cleared(finding, now_ms):
             self._cleared.pop(incident.key, None)
             # What was logged before a guarded action removed the cause does not show that it is back.
             ignored = Leftovers(since_ms) if has_removed_cause(incident) else NO_LEFTOVERS
-            return self._has_recovered(
-                incident, since_ms, now_ms, ignored
+            return (
+                may_end and self._has_recovered(incident, since_ms, now_ms, ignored)
             ) or self._has_other_fault(incident, since_ms, now_ms)
         cause = self._cleared.setdefault(incident.key, _ClearedCause(now_ms))
         since_ms = max(since_ms, cause.cleared_ms)
@@ -93,7 +98,8 @@ class IncidentEndings:
         ):
             cause.recovered_ms, cause.other_signals = now_ms, self._failing(now_ms, now_ms)
         return cause.is_superseded or (
-            bool(cause.recovered_ms)
+            may_end
+            and bool(cause.recovered_ms)
             and self._has_recovered(
                 incident, since_ms, now_ms, Leftovers(cause.cleared_ms + LOG_DELAY_MS)
             )
@@ -110,10 +116,35 @@ class IncidentEndings:
             self._clean_ms[incident.key] = now_ms
         return self._clean_ms.get(incident.key, 0) > max(acted_ms, now_ms - FLICKER_MS)
 
+    def awaits_only_requests(
+        self, incident: IncidentLifecycleState, since_ms: int, now_ms: int
+    ) -> bool:
+        """Check whether everything has been healthy since ``since_ms``, except that a success is missing."""
+        return (
+            self.evidence.awaits_success(incident, now_ms)
+            and all(it.is_traffic for it in self._findings.findings_of(incident))
+            and is_over(incident, self._council, self._window, since_ms, now_ms)
+        )
+
+    def waited_for_requests_ms(
+        self, incident: IncidentLifecycleState, acted_ms: int, now_ms: int
+    ) -> int:
+        """Return for how long no request has tested the fix at ``acted_ms``. Call this at each step."""
+        # Requests that hung before the fix, or met its restart, still fail after it.
+        if (
+            self.evidence.last_failure_ms(incident)
+            > acted_ms + self._council.rules.patience.recover_ms
+        ):
+            return 0
+        if self.awaits_only_requests(incident, acted_ms, now_ms):
+            self._awaited_ms[incident.key] = now_ms
+        return max(0, self._awaited_ms.get(incident.key, 0) - acted_ms)
+
     def keep_only(self, keys: Collection[IncidentKey]) -> None:
         """Forget all incidents except those in ``keys``."""
         self._cleared = {key: it for key, it in self._cleared.items() if key in keys}
         self._recoveries = {key: it for key, it in self._recoveries.items() if key in keys}
+        self._awaited_ms = {key: it for key, it in self._awaited_ms.items() if key in keys}
         self._clean_ms = {key: it for key, it in self._clean_ms.items() if key in keys}
 
     def _has_other_fault(

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator
+from itertools import pairwise
 
 from engine.agents.suppression import is_stopped
 from engine.consensus.cluster.action_catalogue import tag_of
@@ -132,26 +133,43 @@ def recovered_before_action(
 ) -> bool:
     """Check whether ``services`` were seen to recover before the action at ``acted_ms``.
 
-    If so, the action was not what ended the failure. Failures before ``since_ms`` are ignored.
+    If so, the action was not what ended the failure. Each kind of evidence that showed a failure
+    must show its end, because a health check may pass while requests fail. Failures before
+    ``since_ms`` are ignored.
     """
-    ill, well = list[int](), list[int]()
-    for (_, callee), series in window.links.items():
-        if callee in services:
-            for step in series.steps(0, acted_ms):
-                if step.counts.requests:
-                    (ill if step.counts.errors else well).append(step.end_ms)
-    for service in services:
-        bad, good = window.health_ms(service)
-        ill, well = ill + bad, well + good
     affected = {*services, *(it for name in services for it in window.manifest.callers_of(name))}
-    ill = [it for it in ill if it >= since_ms]
-    ill += [
+    results = [window.health_ms(it) for it in services]
+    for link, series in window.links.items():
+        if link[1] in services or (link[1] in affected and window.is_own_page(link)):
+            steps = [it for it in series.steps(0, 1 << 62) if it.counts.requests]
+            bad = [
+                it.end_ms
+                for it in steps
+                if it.counts.errors or 2 * it.counts.late > it.counts.requests
+            ]
+            results.append((bad, [it.end_ms for it in steps]))
+    failing = [
+        (ill, well) for bad, well in results if (ill := [it for it in bad if it >= since_ms])
+    ]
+    logged = (
         it.at_ms + LOG_QUIET_MS
         for it in window.checks.requests.since(since_ms)
-        if ill and it.failed and it.target in affected and it.at_ms <= acted_ms
-    ]
-    between = [it for it in well if ill and max(ill) < it < acted_ms - ACTION_MARGIN_MS]
-    return bool(between)
+        if it.failed and it.target in affected and it.at_ms <= acted_ms
+    )
+    quiet_ms = max(logged, default=0)
+    return bool(failing) and all(
+        any(
+            max(quiet_ms, _end_of_failures_ms(ill)) < it < acted_ms - ACTION_MARGIN_MS
+            for it in well
+        )
+        for ill, well in failing
+    )
+
+
+def _end_of_failures_ms(failed_ms: Collection[int]) -> int:
+    """Return from when a success shows a recovery, and not just a pause between two failures."""
+    pauses = (later - earlier for earlier, later in pairwise(sorted(failed_ms)))
+    return max(failed_ms) + min(LOG_QUIET_MS, 3 * max(pauses, default=0))
 
 
 def _adjustments(attempt: Attempt) -> list[SetParameter]:

@@ -80,8 +80,10 @@ from engine.consensus.state_machine import (
     IncidentStatus,
 )
 from engine.consensus.state_machine.action_results import has_slow_step
+from engine.consensus.state_machine.attributes import reported_attribute
 from engine.consensus.state_machine.authority import role_of
 from engine.consensus.state_machine.closing import ACTION_IN_PROGRESS, has_outcome_to_verify
+from engine.consensus.state_machine.recovery_status import RECOVERY, RecoveryStatus
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Signer
 from engine.core.types import (
@@ -89,6 +91,7 @@ from engine.core.types import (
     AgentId,
     AgentRole,
     Anomaly,
+    AttributeReported,
     CauseIdentified,
     CertificateSigned,
     FactsRecorded,
@@ -194,6 +197,7 @@ class AgentPlanner:
         said += self._reporter.due(
             now, [it for each in waiting for it in self._findings.findings_of(each)]
         )
+        self._endings.evidence.update(now.unix_ms)
         for incident in waiting:
             said += self._attend(incident, now)
         felt = self._lookout.attributor.felt
@@ -212,7 +216,13 @@ class AgentPlanner:
 
     def _stand_by(self, epoch: str, now: Now) -> Iterator[Operation]:
         """Yield the pending operations that do not belong to an incident."""
-        waiting = background_operations.due(self._council, self._window, self.agent, now.unix_ms)
+        waiting = [
+            *background_operations.due(self._council, self._window, self.agent, now.unix_ms),
+            *(
+                AttributeReported(it, RECOVERY, (RecoveryStatus.LASTED.value,))
+                for it in self._endings.evidence.lasting_fixes(now)
+            ),
+        ]
         due = {(_STANDING, epoch, digest_of("said", encode(it)).hex()): it for it in waiting}
         # An operation that is in the ledger is no longer due and can be forgotten.
         self._said = {it for it in self._said if it[0] != _STANDING or it in due}
@@ -476,21 +486,29 @@ class AgentPlanner:
     def _judge_recovered(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         underway = {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
         attempt = incident.attempt
-        if incident.status in underway or self.agent in attempt.recovered:
+        if incident.status in underway:
+            return
+        if self.agent in attempt.recovered:
+            yield from self._withdraw_recovery(incident, now)
             return
         if self._council.declaration_of(incident.key) is not None and not has_outcome_to_verify(
             self._council, incident
         ):
             return
         since_ms = self._stopwatch.entered(incident, now).unix_ms
-        if not self._endings.has_ended(incident, since_ms, now.unix_ms):
+        has_ended = self._endings.has_ended(incident, since_ms, now.unix_ms)
+        # Resubmit until it takes effect, because the failure may have recurred in between.
+        again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
+        if report := self._new_recovery_status(incident, since_ms, now, has_ended=has_ended):
+            if self._once(RECOVERY, incident.key, *report.value, again):
+                yield report
+            return  # The status must take effect before the incident closes.
+        if not has_ended:
             return
         number = str(attempt.number)
         if self._had_gone(incident, now) and self._once("eased", incident.key, number):
             yield RecoveryPrecededAction(incident.key, attempt.number)
             return  # ``RecoveryPrecededAction`` must take effect before the incident closes.
-        # Resubmit until it takes effect, because the failure may have recurred in between.
-        again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
         named = cited_by(self.agent, incident, self._council)
         if named:
             # Submit ``IncidentRecovered`` only after this takes effect, or they might be ordered in
@@ -499,6 +517,36 @@ class AgentPlanner:
                 yield SymptomSourcesCleared(incident.key, named[:MAX_ITEMS])
         elif self._once("recovered", incident.key, number, str(incident.status), again):
             yield IncidentRecovered(incident.key, attempt.number)
+
+    def _new_recovery_status(
+        self, incident: IncidentLifecycleState, since_ms: int, now: Now, *, has_ended: bool
+    ) -> AttributeReported | None:
+        """Return a report of whether evidence of a recovery is missing, unless the ledger has it."""
+        if not self._council.law.catalogue.allows(AttributeReported):
+            return None
+        value: tuple[str, ...] = ()
+        if self._endings.evidence.is_missing(incident, now.unix_ms):
+            if has_ended:
+                value = (RecoveryStatus.UNVERIFIED.value,)
+            elif self._endings.awaits_only_requests(incident, since_ms, now.unix_ms):
+                value = (RecoveryStatus.AWAITED.value,)
+        known = reported_attribute(self._council, self.agent, incident.key, RECOVERY)
+        return None if known == value else AttributeReported(incident.key, RECOVERY, value)
+
+    def _withdraw_recovery(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Cite what fails again, so that recovery reports from different times do not add up."""
+        if not self._council.law.catalogue.allows(CauseIdentified):
+            return
+        if self._council.declaration_of(incident.key) is not None:
+            return
+        first = {it.signal for it in incident.anomalies}
+        signs = [it for it in self._lookout.signs_of(incident, now) if it.signal in first]
+        since_ms = self._stopwatch.entered(incident, now).unix_ms
+        sources = sources_of(self._window, signs)
+        again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
+        is_back = sources and not self._endings.has_ended(incident, since_ms, now.unix_ms)
+        if is_back and self._once("withdrawn", incident.key, again):
+            yield SymptomSourcesCited(incident.key, sources)
 
     def _had_gone(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether the failure ended before the fix, which means that the fix did not help."""
@@ -547,6 +595,8 @@ class AgentPlanner:
             or self._awaits_traffic_finding(incident, now)
         ):
             lag_ms += TRAFFIC_CLEARS_MS
+        if incident.status is IncidentStatus.ACTED:
+            lag_ms += self._endings.waited_for_requests_ms(incident, entered_ms, now.unix_ms)
         lag_ms += guarded.extra_wait_ms(attempt, self._council.manifest)
         patience = self._council.rules.patience
         awaited = deadlines(incident, patience, entered_ms)

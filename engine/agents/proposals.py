@@ -17,6 +17,7 @@ from engine.agents.manual_actions import missing_readings, safety_objection
 from engine.agents.past_attempts import (
     exhausted_actions,
 )
+from engine.agents.plan_doubts import with_approval_reasons
 from engine.agents.probe_evidence import (
     has_yet_to_probe,
 )
@@ -117,6 +118,7 @@ class ProposalHandler:
         if self._stopwatch.waited_ms(incident, now) < ahead * PEER_PROPOSES_AFTER_MS:
             return
         plan = self.guarded_plan(incident, now) or self._process_plan(incident, now)
+        plan = plan and with_approval_reasons(plan, self._view(incident, now))
         if plan is None or rests_on_relayed(
             plan, self._machine, self._window, now.unix_ms, incident
         ):
@@ -308,5 +310,6 @@ class ProposalHandler:
         return (
             repair_planning.is_outdated(plan, self._window, now.unix_ms)
             or is_futile(plan, self._findings.cause_of(incident))
+            or with_approval_reasons(plan, self._view(incident, now)) is None
             or self.guarded_plan(incident, now) is not None
         )

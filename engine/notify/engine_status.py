@@ -247,6 +247,12 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """The newest note on the incident, with its author."""
     note_entry: int = 0
     """The number of the ledger entry with ``note``, or 0."""
+    symptoms: tuple[str, ...] = ()
+    """The failing routes with their HTTP statuses. They tell apart failures with the same ``fault``."""
+    has_returned: bool = False
+    """Whether the fault is back although a fix had ended it."""
+    awaits_requests: bool = False
+    """Whether nothing fails any more, and only a successful request is missing."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):
@@ -272,6 +278,8 @@ class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
     """The manual follow-up that remains."""
     ended_ms: int = 0
     """End time in Unix milliseconds, or 0 if the engine no longer knows it."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
 
 
 class CurrentUserImpact(msgspec.Struct, frozen=True, array_like=True):

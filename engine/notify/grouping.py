@@ -92,6 +92,12 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """The grouper's revision when this group last had a new incident or a new cause."""
     was_urgent: bool = False
     failures: FailureHistory = msgspec.field(default_factory=FailureHistory)
+    awaited_ms: int = 0
+    """When the group last lacked only a successful request. That wait does not make it overdue."""
+    returned: str = ""
+    """The last incident that paged because its fault had returned after a fix."""
+    is_unverified: bool = False
+    """Whether the last incident was closed without evidence of a recovery."""
 
     @property
     def title(self) -> str:
@@ -160,6 +166,10 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         self._end({trouble.key for trouble in troubles}, situation, now_ms)
         self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
         for case in self.cases:
+            if case.open and all(it.awaits_requests for it in case.open.values()):
+                case.awaited_ms = (
+                    now_ms - now_ms % 60_000
+                )  # Rounded, because each change is stored.
             case.causes.keep_only(case.open)
             case.failures.keep_only(case.open)
             if case.shared and not case.was_urgent and _stage(case, now_ms).is_urgent:
@@ -199,6 +209,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             self.cases.append(case)
             self._revise(case)
         self._ask(case, trouble, now_ms)
+        if case.causes.is_other_failure(trouble):
+            case.faults.pop(fault_of(trouble), None)
         if case.causes.observe(trouble):
             self._revise(case)
             if case.open.keys() <= {trouble.key} and trouble.since_ms:
@@ -231,7 +243,11 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         is_new = before is not None and before.stage is not NotificationStage.ASKS
         # The person who approved the last plan assumes that it worked and will not check again.
         was_in_vain = before is not None and trouble.approved > case.approved
-        if was_in_vain or (is_new and now_ms - case.asked_ms >= SAME_PLAN_MS):
+        is_back = (
+            trouble.has_returned and (before is None or is_new) and case.returned != trouble.key
+        )
+        if was_in_vain or is_back or (is_new and now_ms - case.asked_ms >= SAME_PLAN_MS):
+            case.returned = trouble.key if is_back else case.returned
             told = self.acknowledged.pop(trouble.key, None)
             until_ms = (trouble.acknowledged_until_ms, told.until_ms if told is not None else 0)
             case.asked, case.outdated = case.asked + 1, [it for it in until_ms if it]
@@ -266,6 +282,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
                 del case.open[key]
                 end = told.get(key)
                 case.how, case.was, case.left = "", "", ""
+                case.is_unverified = end is not None and end.is_unverified
                 if end is not None:
                     case.how, case.was, case.left = end.how, end.title, end.do
                     ended_ms = min(now_ms, end.ended_ms or now_ms)
@@ -325,6 +342,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             note=noted.note,
             note_entry=noted.note_entry,
             awaits_operator=stage is NotificationStage.MENDING and _never_pages(worst),
+            is_unverified=bool(ended_ms) and any(it.is_unverified for it in cases),
             is_storm=cases[0].shared or len(keys) > MAX_SEPARATE_NOTIFICATIONS,
         )
 
@@ -380,7 +398,7 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
         return NotificationStage.OVER
     if any(it.is_planned for it in case.open.values()) or _never_pages(case):
         return NotificationStage.MENDING
-    late = bool(case.open) and now_ms - case.since_ms >= ESCALATION_TIMEOUT_MS
+    late = bool(case.open) and now_ms - max(case.since_ms, case.awaited_ms) >= ESCALATION_TIMEOUT_MS
     if late or case.again >= RECURRENCE_PAGE_THRESHOLD:
         return NotificationStage.PEOPLE
     return max(

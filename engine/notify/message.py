@@ -88,6 +88,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether this delivery is made only for ``note``, which is then the headline."""
     awaits_operator: bool = False
     """Whether ``do`` is the next step, although nobody is paged."""
+    is_unverified: bool = False
+    """Whether an incident was closed without evidence of a recovery."""
 
     @property
     def is_over(self) -> bool:
@@ -137,7 +139,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.warnings:
             return "Warning cleared" if self.is_over else "Warning"
         if self.is_over:
-            return "Resolved"
+            return "Closed, recovery not verified" if self.is_unverified else "Resolved"
         if self.acknowledged:
             return f"Acknowledged by {self.acknowledged}"
         return "Escalated" if self.stage is NotificationStage.PEOPLE else "Triggered"
@@ -238,7 +240,11 @@ def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[Notifica
         *(it for it in message.facts if it.label != TRACE),
         *([NotificationField("Approve by", asked)] if asked else []),
         *began,
-        *([NotificationField(FieldLabel.RESOLVED, ended)] if ended else []),
+        *(
+            [NotificationField("Closed" if message.is_unverified else FieldLabel.RESOLVED, ended)]
+            if ended
+            else []
+        ),
         *(it for it in message.facts if it.label == TRACE),
     ]
 

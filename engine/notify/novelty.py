@@ -25,6 +25,14 @@ def fault_of(trouble: OpenProblem) -> str:
     return trouble.fault or trouble.title
 
 
+def _details_of(trouble: OpenProblem) -> list[str]:
+    return [it for it in (trouble.template, *trouble.symptoms) if it][:MAX_CAUSES]
+
+
+def _identity_of(trouble: OpenProblem) -> str:
+    return " ".join((fault_of(trouble), *_details_of(trouble)))
+
+
 def _is_covered(cause: str, known: Iterable[str]) -> bool:
     """Check whether ``cause`` is a known cause, or a known cause with less detail."""
     return any(f"{it} ".startswith(f"{cause} ") for it in known)
@@ -46,6 +54,15 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     """Whether the latest incident was taken for a repeat, and so had no notification."""
     suspected: list[str] = []
     """The ids of the changes that were reported with an incident that had no diagnosis yet."""
+    details: list[str] = []
+    """The routes, statuses and log templates that were seen since the last new incident."""
+
+    def is_other_failure(self, trouble: OpenProblem) -> bool:
+        """Check whether an incident that has had no notification differs from the reported ones."""
+        is_unreported = self.is_repeat or trouble.key not in self.by_incident
+        is_known = {*_details_of(trouble)} <= {*self.details, self.latest_template}
+        has_room = self.counts.get(_identity_of(trouble), 0) < MAX_RETURNS
+        return bool(self.latest) and is_unreported and has_room and not is_known
 
     def observe(self, trouble: OpenProblem) -> bool:
         """Record the cause of an open incident, and return whether people must be notified.
@@ -57,7 +74,13 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
         if trouble.is_undiagnosed and (causes or not trouble.stage.is_urgent):
             # Without a new change, only the diagnosis will show whether this is a repeat.
             return not causes and self._follows_new_change(trouble)
-        if causes is None:
+        is_other = self.is_other_failure(trouble)
+        known = () if is_other else self.details
+        self.details = list(dict.fromkeys((*_details_of(trouble), *known)))[: 2 * MAX_CAUSES]
+        if is_other:
+            self.by_incident[trouble.key] = [*(causes or ()), fault][-MAX_CAUSES:]
+            is_new, self.is_repeat = self._count(_identity_of(trouble)), False
+        elif causes is None:
             self.by_incident[trouble.key] = [fault]
             is_new = self._is_new_incident(trouble, fault)
             self.is_repeat = bool(self.latest) and not is_new
@@ -94,11 +117,9 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     def _is_new_incident(self, trouble: OpenProblem, fault: str) -> bool:
         if not self.latest:
             # The first incident opens the notification, so its first cause adds none.
-            self._count(fault)
+            self._count(_identity_of(trouble))
             return False
-        templates = {trouble.template, self.latest_template}
-        has_other_error = "" not in templates and len(templates) > 1
-        return (fault != self.latest or has_other_error) and self._count(fault)
+        return fault != self.latest and self._count(_identity_of(trouble))
 
     def _count(self, fault: str) -> bool:
         """Count one more report of ``fault``, and return whether it should still be notified.

@@ -69,7 +69,10 @@ class CommandOutcomeTracker:
             objection=fate.objection if fate else "",
             ordered_in=fate.epoch if fate else None,
             policy=council.rules.in_words(),
-            results=newest_results(council.memory, REQUIRED_SUCCESSES),
+            results=newest_results(
+                (it for it in council.memory if it.incident not in council.probation),
+                REQUIRED_SUCCESSES,
+            ),
             catalogue=encode(council.law.catalogue),
             founding=b"" if ordered is not None else encode(council.founding.fleet),
             people={it: duties.get(it, OperatorRole.GOVERN) for it in council.genesis.operators},

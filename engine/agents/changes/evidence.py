@@ -58,7 +58,7 @@ class EvidenceCollector:
         self._service = ServiceName(readings.service)
         self._calls: dict[Link, RouteReadings] = {}
         self._settled_ms = readings.settled_ms
-        self._has_worked = False
+        self._has_worked = self._has_listened = False
         self._edited_ms = made_ms if readings.started_ms - made_ms > OLD_EDIT_MS else 0
         self._read_ms: dict[Link, int] = {}
         self._pods_fail_ms = 0
@@ -114,13 +114,15 @@ class EvidenceCollector:
         )
         passed_ms = max(window.health_ms(service)[1], default=0)
         self._has_worked |= passed_ms >= readings.settled_ms + WORKED_CHECK_MS
+        self._has_listened |= window.checks.sockets(service, now_ms).listens
         calls = self._follow_calls(readings, now_ms)
         exceptions, repeats = self._new_exceptions(readings, now_ms)
         self._lines_after = max(self._lines_after, self._error_lines(readings.started_ms))
         lines = None if self._lines_before is None else (self._lines_before, self._lines_after)
         status = window.status(service)
         return AgentEvidence(
-            needs_traffic=is_http and (manifest.is_server(service) or bool(self._links())),
+            needs_traffic=is_http
+            and (manifest.is_server(service) or bool(self._links()) or self._has_listened),
             is_up=is_up and not window.is_stale(now_ms),
             up_ms=(view.serving_ms or view.life.up_ms) if view is not None and is_restarted else 0,
             has_passed_check=window.is_asked(service)

@@ -26,6 +26,7 @@ REASONS: Mapping[str, str] = {
     Reason.UNCLEAR: "Some readings are worse than before, but not enough to rule out chance.",
     Reason.NO_READINGS: "The service was not measured at the time of the change.",
 }
+UNREQUESTED = "The service keeps running without repeated new errors. No requests were measured."
 UNTIMED = (
     "No more requests fail than before the change. Latency was not compared, because the access "
     "log has no durations (docs/how-to/access-logs.md)."
@@ -50,6 +51,12 @@ def describe_verdict(
     is_untimed = Metric.ERRORS in metrics and Metric.LATENCY not in metrics
     if verdict is ChangeVerdict.HEALTHY and is_untimed:
         first = f"Healthy. {UNTIMED}"
+    elif (
+        verdict is ChangeVerdict.HEALTHY
+        and metrics
+        and metrics.isdisjoint((Metric.REQUESTS, Metric.ERRORS))
+    ):
+        first = f"Healthy. {UNREQUESTED}"
     return [first, *(describe_figure(it, routes or {}) for it in figures)]
 
 

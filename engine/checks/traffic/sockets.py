@@ -9,7 +9,7 @@ from engine.checks.traffic.readings import PeerWait
 
 MIN_WAIT_MS = 1_000
 MIN_PILED_UP = 3
-"""This many unanswered connections to one server show a wait, even if no thread is blocked."""
+"""This many unanswered connections or blocked threads show a wait, even if other workers are free."""
 BROKER_PORTS = frozenset({4222, 5671, 5672, 6379, 9092, 11300})
 """NATS, AMQP, Redis, Kafka and beanstalkd, for which idle consumers wait."""
 
@@ -27,8 +27,9 @@ class TcpSocket(NamedTuple):
     """The connections that are not accepted, or the bytes that are not read."""
     sent_last: bool = False
     """Whether this end sent the newest data."""
+    received_last: bool = False
     quiet_ms: int = 0
-    """The time since the newest data, or 0 if there was none."""
+    """The time since the newest data in either direction."""
 
     @property
     def awaits_response(self) -> bool:
@@ -36,7 +37,7 @@ class TcpSocket(NamedTuple):
 
     @property
     def owes_response(self) -> bool:
-        return not self.sent_last and self.quiet_ms >= MIN_WAIT_MS
+        return self.received_last and self.quiet_ms >= MIN_WAIT_MS
 
 
 def awaited_peer(
@@ -52,6 +53,9 @@ def awaited_peer(
     workers = [it for it in processes if it.is_worker]
     unanswered = Counter(it.peer for it in sockets if it.awaits_response)
     connecting = {it.peer for it in sockets if it.is_connecting}
+    active = {it.peer for it in sockets} - {
+        it.peer for it in sockets if it.is_connecting or it.quiet_ms >= MIN_WAIT_MS
+    }
     peers = dict.fromkeys(peer for it in processes for peer in (*it.waits_for, *it.connected_to))
     for peer in sorted(peers, key=lambda it: -unanswered[it.address]):
         is_connecting = peer.address in connecting
@@ -62,8 +66,9 @@ def awaited_peer(
             is_awaited = has_no_other_thread and all(it.clients for it in workers)
         else:
             needed = 1 if blocks_all else MIN_PILED_UP
-            is_awaited = has_no_other_thread or unanswered[peer.address] >= needed
-        if is_awaited and peer.service != service:
+            has_pile = any(it.waits_for.count(peer) >= MIN_PILED_UP for it in workers)
+            is_awaited = has_no_other_thread or has_pile or unanswered[peer.address] >= needed
+        if is_awaited and peer.service != service and peer.address not in active:
             return PeerWait(address=peer.address, service=peer.service, is_connecting=is_connecting)
     return None
 

@@ -1,9 +1,15 @@
 """The sentences for the ids in ``RemediationPlan.approval_reasons``. No I/O."""
 
 ALWAYS_ASKS = "always-asks"
+BLAMED_BY_ELIMINATION = "blamed-by-elimination"
+WAITS_FOR_PEER = "waits-for-peer"
+FAULT_RETURNED = "fault-returned"
 
 APPROVAL_REASONS = {
     ALWAYS_ASKS: "this kind of fix never runs unattended",
+    BLAMED_BY_ELIMINATION: "the service shows no fault of its own and is only suspected by elimination",
+    WAITS_FOR_PEER: "the service's workers are waiting for another server",
+    FAULT_RETURNED: "the fault has returned soon after its last fix",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""
 

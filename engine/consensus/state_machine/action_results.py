@@ -108,7 +108,8 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
     if operation.outcome is not OutcomeKind.DONE:
         next_attempt(docket, incident, _describe_outcome("the action", operation.outcome, attempt))
     elif len(attempt.outcomes) == steps:
-        if attempt.recovered and docket.law.fold > 2:
+        # Such reports may be minutes old. From format 5 on, only ``RecoveryPrecededAction`` counts.
+        if attempt.recovered and 2 < docket.law.fold < 5:
             docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
         # Recovery reports from before the action do not count as recovery after it.
         attempt.recovered.clear()

@@ -2,6 +2,8 @@
 
 from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.probation import end_probation
+from engine.consensus.state_machine.recovery_status import RECOVERY, RecoveryStatus
 from engine.core.types import AttributeReported, AuthorId
 
 MAX_ATTRIBUTES_PER_AGENT = 512
@@ -26,6 +28,11 @@ def agreed_attribute(state: MachineState, subject: str, name: str) -> tuple[str,
     return min(agreed, key=lambda value: (-len(reporters[value]), value), default=())
 
 
+def has_recovery_status(state: MachineState, incident: str, status: RecoveryStatus) -> bool:
+    """Check whether the agents agree on ``status`` for the recovery of the given incident."""
+    return agreed_attribute(state, incident, RECOVERY) == (status,)
+
+
 def apply_attribute_report(state: MachineState, report: AttributeReported) -> None:
     """Store an agent's report, and emit the event ``attribute`` if the agreed value changes."""
     key = (report.subject, report.name)
@@ -46,3 +53,5 @@ def apply_attribute_report(state: MachineState, report: AttributeReported) -> No
         del reports[next(iter(reports))]
     if (agreed := agreed_attribute(state, *key)) != before:
         state.tell("attribute", incident, note=" ".join((report.name, *agreed)))
+    if incident and has_recovery_status(state, incident, RecoveryStatus.LASTED):
+        end_probation(state, incident)

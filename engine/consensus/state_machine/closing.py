@@ -4,6 +4,7 @@ from engine.consensus.cluster.genesis import PROBE
 from engine.consensus.state_machine.fix_effect import fix_effect
 from engine.consensus.state_machine.incident_history import record_closed_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.probation import begin_probation
 from engine.consensus.state_machine.sources import (
     author_has_failing_source,
     has_confirmed_failing_source,
@@ -193,8 +194,16 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
         effects = {it.number: fix_effect(incident, it, docket).helped for it in incident.attempts}
         effects |= dict.fromkeys(_manual_attempts(docket, incident))
     record_closed_incident(
-        incident, docket.sequence_number, docket.memory, docket.records, eased, effects
+        incident,
+        docket.sequence_number,
+        docket.memory,
+        docket.records,
+        eased,
+        effects,
+        defers_successes=docket.keeps("probation"),
     )
+    if docket.keeps("probation"):
+        begin_probation(docket, incident, docket.memory[-1])
     kept = [key for key, other in docket.incidents.items() if other.status.is_closed]
     for key in kept[: max(0, len(kept) - MAX_CLOSED_INCIDENTS)]:
         del docket.incidents[key]
@@ -202,6 +211,7 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
         docket.causes.pop(key, None)
         docket.executions.pop(key, None)
         docket.handling.pop(key, None)
+        docket.probation.pop(key, None)
     docket.tell("closed", incident.key, note=str(status))
 
 

@@ -3,7 +3,9 @@
 from collections.abc import Callable, Collection
 from enum import Enum
 
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.machine_state import MachineState
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.types import AuthorId, IncidentStep, OutcomeKind, RevertChange, RollBack
 
@@ -21,6 +23,7 @@ class FixEffect(Enum):
     ALREADY_RECOVERING = (None, "the recovery had already begun")
     PARTLY_APPLIED = (None, "the fix was only partly applied")
     OTHER_CHANGES = (None, "other changes were made at the same time")
+    UNVERIFIED = (None, "no request or check showed a recovery")
     PENDING = (None, "")
 
     def __init__(self, helped: bool | None, reason: str) -> None:
@@ -55,6 +58,8 @@ def fix_effect(
     execution = state.executions.get(incident.key) if state is not None else None
     if execution is not None and attempt.number in execution.overtaken:
         return FixEffect.OTHER_CHANGES
+    if state is not None and has_recovery_status(state, incident.key, RecoveryStatus.UNVERIFIED):
+        return FixEffect.UNVERIFIED
     return FixEffect.HELPED
 
 

@@ -124,6 +124,8 @@ def record_closed_incident(
     records: dict[str, ActionTrackRecord],
     eased: Collection[int] = (),
     effects: Effects | None = None,
+    *,
+    defers_successes: bool = False,
 ) -> None:
     """Add a closed incident to the incident history, and update the success counts of its actions."""
     signature = signature_of(incident, at, eased, effects)
@@ -132,6 +134,6 @@ def record_closed_incident(
     for service, repair, helped in signature.repairs:
         record = records.setdefault(record_key(service, repair), ActionTrackRecord())
         if helped:
-            record.helped += 1
+            record.helped += not defers_successes
         else:
             record.failed += 1

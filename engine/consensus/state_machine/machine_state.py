@@ -67,6 +67,7 @@ LATER_FIELDS = {
     "handling": (4, 3),
     "attributes": (5, 0),
     "signed_approvals": (5, 0),
+    "probation": (5, 0),
 }
 """The format and revision from which each later field is in digests and snapshots. Only append."""
 
@@ -151,6 +152,8 @@ class MachineState:
         """Each agent's reported values by subject and name, oldest first."""
         self.signed_approvals: dict[Digest, bytes] = {}
         """By the digest of an approval, the signed submission that the actuator needs as proof."""
+        self.probation: dict[IncidentKey, IncidentSignature] = {}
+        """The closed incidents whose fix has helped, but has not yet lasted long enough to earn trust."""
         self.author = AuthorId("")
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""

@@ -387,6 +387,8 @@ def certificate_file(certificate: msgspec.Struct) -> str:
 def _state(told: Postmortem) -> str:
     if told.log_ends_ms:
         return "Still open when the ledger ends"
+    if told.account is not None and told.account.is_unverified:
+        return "Closed, recovery not verified"
     return "Resolved" if told.ended_ms else "Still open"
 
 

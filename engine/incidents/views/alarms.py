@@ -11,9 +11,11 @@ import msgspec
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.firsthand import RELAYED_ONLY, is_relayed_only
+from engine.agents.plan_doubts import restart_doubt
 from engine.agents.probe_evidence import services_blocking_users
 from engine.agents.suppression import is_stopped, restart_block_reason
 from engine.changes.verdicts.blame import cited_change
+from engine.consensus.cluster.approval_reasons import WAITS_FOR_PEER
 from engine.consensus.cluster.findings import in_current_wording, remedy_for_finding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
@@ -67,6 +69,7 @@ FROZEN, FROZEN_REMEDY = (
     "all automation is frozen",
     f"fix it manually, or allow automatic fixes again with {COMMAND} unfreeze",
 )
+_CHANGE_FAULTS = (FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS)
 MAX_DEPENDENCIES = 6
 """Maximum number of dependencies that an alarm suggests checking next."""
 
@@ -118,7 +121,7 @@ def escalation_alarms(
         if suspected is None and alarm.why == NOTHING_LEFT:
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
-            why_not = next(filter(None, map(not_done_because, reversed(incident.attempts))), "")
+            why_not = _execution_failure(incident)
             alarm = _with_failed_fixes(alarm, incident, suspected, council)
             alarm = _with_cause(alarm, suspected, window, now_ms, why_not, resources)
             if window is not None and not alarm.line:
@@ -206,8 +209,8 @@ def _with_confirmed_cause(
     """
     known = CAUSES.get(cause.told)
     why = alarm.why
-    if why_not := next(filter(None, map(not_done_because, reversed(incident.attempts))), ""):
-        why = f"the fix was not applied: {why_not}"
+    if why_not := _execution_failure(incident):
+        why = why_not
     elif done := _executed_fixes(incident):
         why = f"{FIX_FAILED_PREFIX} {done}"
     return msgspec.structs.replace(
@@ -218,6 +221,15 @@ def _with_confirmed_cause(
         probability_permille=cause.permille,
         remedy=known.remedy if known is not None else "",
     )
+
+
+def _execution_failure(incident: IncidentLifecycleState) -> str:
+    """Describe the newest fix that the actuator refused or could not finish, or return ""."""
+    for attempt in reversed(incident.attempts):
+        if why := not_done_because(attempt):
+            has_run = any(it is not OutcomeKind.NOT_DONE for it in attempt.outcomes.values())
+            return f"the fix {'may be partly applied' if has_run else 'was not applied'}: {why}"
+    return ""
 
 
 def _executed_fixes(incident: IncidentLifecycleState) -> str:
@@ -278,6 +290,13 @@ def _with_cause(
         best, None, lambda it: cause_from_log_line(window, it) or classify_template(it)
     )
     cause = CAUSES.get(logged_cause_id(suspected))
+    doubt = restart_doubt(best, window, now_ms) if window is not None else None
+    is_explained = cause is not None and not cause.restart_mends
+    is_explained |= by_orchestrator is not None or best.kind in _CHANGE_FAULTS
+    # A wait for a named address explains a log line about busy workers or timeouts.
+    if doubt is not None and not why_not and (doubt.reason == WAITS_FOR_PEER or not is_explained):
+        why = f"a restart of {best.service} is unlikely to help, because {doubt.why}"
+        return msgspec.structs.replace(alarm, why=why, remedy=doubt.next_step)
     # If a restart has already failed, a cause that a restart would fix is not the explanation.
     if cause is not None and not (cause.restart_mends and alarm.why.startswith(FIX_FAILED_PREFIX)):
         return msgspec.structs.replace(
@@ -286,7 +305,15 @@ def _with_cause(
     if by_orchestrator is not None and by_orchestrator.line == template:
         return by_orchestrator
     if why_not:
-        return msgspec.structs.replace(alarm, why=f"the fix was not applied: {why_not}")
+        return msgspec.structs.replace(alarm, why=why_not)
+    return _with_current_state(alarm, best, window, now_ms)
+
+
+def _with_current_state(
+    alarm: EscalationAlarm, best: Hypothesis, window: SlidingWindow | None, now_ms: int
+) -> EscalationAlarm:
+    """Return the alarm with what the suspect's state shows, for a failure without a known cause."""
+    template = best.evidence[0].template if best.evidence else ""
     waits = restart_block_reason(window, best.service, now_ms) if window is not None else ""
     if waits:
         why = f"{best.service} is not restarted because {waits}"

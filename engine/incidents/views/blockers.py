@@ -68,7 +68,7 @@ def approval_reason(incident: IncidentLifecycleState, council: IncidentStateMach
     if council.declaration_of(incident.key) is not None:
         return "the incident was declared, so every fix needs an operator's approval"
     if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
-        return "this kind of fix needs an operator's approval until it has fixed this service once"
+        return "this kind of fix needs an operator's approval until it has fixed this service once and that fix has lasted"
     return "the policy requires an operator's approval"
 
 

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
+from engine.consensus.state_machine.attributes import has_recovery_status
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND
 from engine.core.types import AssessmentVerdict
@@ -158,6 +160,11 @@ def _state(
         return "Closed: the action was not done"
     if incident.status.is_automatic and machine.worked_on(incident) is not None:
         return "In a maintenance window"
+    if summary.is_unverified:
+        return "Closed, recovery not verified"
+    is_awaited = has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
+    if is_awaited and incident.status is IncidentStatus.ACTED:
+        return "Waiting for a request that tests the fix"
     return _STATES.get(incident.status) or capitalize_first(status_label(incident.status))
 
 

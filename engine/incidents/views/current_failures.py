@@ -9,6 +9,9 @@ from collections.abc import Iterator
 from engine.agents.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.agents.recovery import is_external_caller
 from engine.agents.scope import causes_of, initial_services, joined_services, scope_of
+from engine.checks.traffic.cusum import WINDOW_MS
+from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
@@ -61,7 +64,41 @@ def current_failures(
         )
     if not incident.status.is_automatic:
         found += _logged_causes(window, account, services, opened_ms, now_ms)
+        found += (
+            Failure(
+                text,
+                it.service,
+                is_confirmed=True,
+                is_initial=now_ms - it.age_ms <= opened_ms + WINDOW_MS,
+                is_explained=len(council.open_incidents) > 1
+                and _owner(council, it.service) != incident.key,
+            )
+            for text, it in failing_requests(incident, council, window, now_ms).items()
+        )
     return tuple(found)
+
+
+def failing_requests(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow | None,
+    now_ms: int,
+) -> dict[str, FailedRequests]:
+    """Return what access logs show failing in the services of ``incident``, by a text that identifies it."""
+    if window is None:
+        return {}
+    critical = {it.service for it in window.checks.critical(now_ms) if it.is_traffic}
+    services = critical & scope_of(incident, machine.manifest).shows_at
+    return {
+        f"{it.service} {it.name}: {_outcome(it.status)}": it
+        for it in window.checks.failed_requests(now_ms)
+        if it.service in services and it.idle_ms <= WINDOW_MS
+    }
+
+
+def _outcome(status: int) -> str:
+    """Name a kind of failure. One hang shows as slow, abandoned and timed-out requests in turn."""
+    return "slow or no response" if status in (0, ABANDONED, 504) else f"HTTP {status}"
 
 
 def _checks(

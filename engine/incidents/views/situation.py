@@ -10,9 +10,13 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from engine.agents.scope import joined_subjects
+from engine.consensus.cluster.approval_reasons import describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.attributes import has_recovery_status
+from engine.consensus.state_machine.probation import relapsed_incidents
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND
 from engine.core.types import (
@@ -30,7 +34,7 @@ from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
 from engine.incidents.views.change_facts import change_facts, undo_step
 from engine.incidents.views.check_facts import failed_checks
 from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
-from engine.incidents.views.current_failures import current_failures
+from engine.incidents.views.current_failures import current_failures, failing_requests
 from engine.incidents.views.incident import why_no_plan
 from engine.incidents.views.manual_status import MAX_PAGING_SEVERITY, manual_advice, never_pages
 from engine.incidents.views.plan_details import plan_details
@@ -288,6 +292,9 @@ def _build_failure(
         what_changed=account.what_changed,
         severity=account.severity,
         never_pages=never_pages(incident, council),
+        symptoms=tuple(sorted(failing_requests(incident, council, window, now_ms))),
+        has_returned=bool(relapsed_incidents(council, incident)),
+        awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
     )
 
 
@@ -433,6 +440,8 @@ def _activity(
     """Return what Incident Commander is doing about ``incident``, or why it is not fixing it."""
     if (service := council.worked_on(incident)) is not None:
         return f"is waiting: {service} is in a maintenance window"
+    if has_recovery_status(council, incident.key, RecoveryStatus.AWAITED):
+        return "cannot verify a recovery yet: too few requests have arrived where requests failed"
     if council.frozen:
         return "applies no fixes: all automation is frozen"
     if incident.status is IncidentStatus.DIAGNOSED and no_plan:
@@ -443,7 +452,10 @@ def _activity(
         return "only observes: an operator has taken over the incident"
     if alarm is not None and alarm.kind != "asks":
         return f"has not fixed this: {alarm.why}"
-    return "is waiting for approval"
+    proposal = proposal_to_show(incident, council)
+    reasons = proposal.plan.approval_reasons if proposal is not None else ()
+    why = "; ".join(map(describe_approval_reason, reasons))
+    return f"is waiting for approval: {why}" if why else "is waiting for approval"
 
 
 def _progress(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:

@@ -75,6 +75,7 @@ def _resolution(account: IncidentSummary) -> IncidentResolution:
         headline(account),
         follow_up_task(account),
         account.ended_ms,
+        account.is_unverified,
     )
 
 

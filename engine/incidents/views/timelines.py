@@ -11,6 +11,7 @@ from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent, voting
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.entry_times import (
     HORIZON,
     Reports,
@@ -19,6 +20,7 @@ from engine.consensus.state_machine.entry_times import (
     collect,
 )
 from engine.consensus.state_machine.packing import Packer, make_unpacker
+from engine.consensus.state_machine.recovery_status import RECOVERY, RecoveryStatus
 from engine.consensus.state_machine.service_changes import CHANGE_EVENTS
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.codec import Malformed, encode
@@ -26,6 +28,7 @@ from engine.core.types import (
     AgentId,
     AssessmentVerdict,
     AttemptApproved,
+    AttributeReported,
     Digest,
     EntryTimes,
     IncidentKey,
@@ -64,6 +67,11 @@ TOLERANCE_MS = 2_000
 """A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
 AWAIT_TIMES_MS = 3_000
 """How long to wait for the agents' times before notifying that an incident has closed."""
+_ATTRIBUTE_TEXTS = {
+    f"{RECOVERY} {RecoveryStatus.AWAITED}": "waiting for a request to succeed where requests failed",
+    f"{RECOVERY} {RecoveryStatus.UNVERIFIED}": "no request or check has shown a recovery",
+    f"{RECOVERY} {RecoveryStatus.LASTED}": "the fault has not returned, so the fix has earned trust",
+}
 _NO_PLAN = "nobody has a plan"
 """The reason that the state machine gives for ending an attempt without a proposal."""
 _SHORTER = {"awaiting approval": "asks"}
@@ -358,8 +366,11 @@ class IncidentTimelines:
         Return None if the event is not shown.
         """
         kind, who, operation = happening.kind, str(happening.author), happening.operation
-        if kind in _SHOWN_BY_EFFECT:
+        if kind in _SHOWN_BY_EFFECT or isinstance(operation, AttributeReported):
             return None
+        if kind == "attribute":
+            text = _ATTRIBUTE_TEXTS.get(happening.note)
+            return (RECOVERY, "council", text) if text else None
         if kind == "ignored":
             # Late operations from agents are routine, but an operator must see that a command had
             # no effect.
@@ -410,6 +421,10 @@ class IncidentTimelines:
                 return (
                     f"attempt {_shown_number(incident, incident.attempt.number)}: {happening.note}"
                 )
+            case "closed" if has_recovery_status(
+                self._council, incident.key, RecoveryStatus.UNVERIFIED
+            ):
+                return "recovery not verified"
             case "undoing":
                 return "the undo has started"
             case "handed over" if happening.note == _NO_PLAN:

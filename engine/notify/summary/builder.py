@@ -12,8 +12,10 @@ from engine.checks.registry import CHECKS
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.incident_history import incident_in
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
@@ -166,6 +168,9 @@ def build_summary(
         declared_by=declaration.operator if declaration is not None else "",
         declared_title=declaration.title if declaration is not None else "",
         closes_itself=council is not None and council.closes_itself(incident.key),
+        is_unverified=is_over
+        and council is not None
+        and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED),
         action_result=manual_action_result(incident, council) if council is not None else "",
     )
 

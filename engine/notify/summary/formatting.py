@@ -13,7 +13,7 @@ from engine.core.types import ChangeInitiator, ChangeKind, FaultKind
 from engine.notify.summary.actions import actor_name
 from engine.notify.summary.builder import is_about_database
 from engine.notify.summary.change_text import KIND_NAMES
-from engine.notify.summary.findings import is_symptom
+from engine.notify.summary.findings import failing_routes, is_symptom
 from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
 from engine.notify.summary.model import (
     ExternalAlert,
@@ -454,6 +454,10 @@ def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried:
     took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
     if account.ended_as:
         return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
+    if account.is_unverified:
+        return (
+            f"The incident was closed{took} without evidence of a recovery. The fault may remain."
+        )
     if is_somebodys:
         return f"The incident was resolved{took}."
     if account.was_handed_over:
@@ -474,6 +478,8 @@ def follow_up_task(account: IncidentSummary) -> str:
     """
     if account.is_over and account.what_changed is not None and account.what_changed.reminders:
         return " ".join(account.what_changed.reminders).removesuffix(".")
+    if account.is_unverified:
+        return f"Test {join_with_and(failing_routes(account.findings) or ['what failed'])} yourself"
     cause = account.cause
     if (
         not account.is_over

@@ -206,6 +206,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """Whether the incident only records a manual action, so that no operator has to resolve it."""
     action_result: str = ""
     """The result of that action, once the incident has closed without a confirmed failure."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
 
     @property
     def cause_status(self) -> CauseStatus:

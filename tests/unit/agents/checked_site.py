@@ -15,6 +15,7 @@ from engine.checks.model import (
     FindingSeverity,
     RequestTotals,
 )
+from engine.checks.traffic.readings import FailedRequests, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
@@ -123,6 +124,9 @@ class Site:
         self.failing_per_s = 0
         """How many of the ten requests in each second fail."""
         self.failure_status = 500
+        self.failed = tuple[FailedRequests, ...]()
+        """What has not recovered. It becomes idle while no request fails."""
+        self.sockets = tuple[ServiceSockets, ...]()
         self.submitted: list[Operation] = []
         self._totals = RequestTotals(service=PROXY, upstream=WEB)
         self._probes = self._failed_probes = 0
@@ -208,6 +212,9 @@ class Site:
             failed=totals.failed + failed,
             internal_errors=totals.internal_errors + failed * (self.failure_status == 500),
         )
+        self.failed = tuple(
+            replace(it, idle_ms=0 if failed else it.idle_ms + 1_000) for it in self.failed
+        )
         if self.is_reporting:
             status = CollectorStatus(
                 name="all",
@@ -220,6 +227,8 @@ class Site:
                 at_ms=self.now_ms,
                 findings=() if self.check_error else tuple(self.findings.values()),
                 collectors=(status,),
+                failed=self.failed,
+                sockets=self.sockets,
                 traffic=(
                     self._totals,
                     replace(self._totals, service=WEB, upstream="", is_entry=False),

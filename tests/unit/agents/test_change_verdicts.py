@@ -7,6 +7,7 @@ from engine.changes.model import Change, EarlierSecrets, route_digest
 from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.changes.verdicts.wording import describe_verdict
+from engine.checks.traffic.readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -292,6 +293,15 @@ def test_a_leak_hours_later_points_to_its_release() -> None:
     site.traffic.respond, site.probe_failure = answers(500), status_reason(500)
     site.execute()
     assert blamed(site) == [change.id]
+
+
+def test_a_server_without_a_known_caller_is_not_healthy_without_requests() -> None:
+    site = DeployedSite()
+    site.sockets = (ServiceSockets(service=WORKER, listens=True),)
+    assert verdict_of(site, site.deploy(service=WORKER)) == (
+        INCONCLUSIVE,
+        Reason.TOO_LITTLE_TRAFFIC,
+    )
 
 
 def test_a_worker_is_judged_by_its_own_exceptions() -> None:

@@ -67,6 +67,18 @@ async def test_a_second_incident_with_another_cause_pages_on_every_channel(
         assert more(it, before) == set()
 
 
+@pytest.mark.parametrize("field", ["symptoms", "template"])
+async def test_different_failures_with_one_diagnosis_are_never_repeats(
+    tmp_path: Path, field: str
+) -> None:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
+        for number, failure in enumerate("abcdeff", 1):
+            value = (f"web GET /{failure}: HTTP 500",) if field == "symptoms" else failure
+            before = rung(it)
+            await it.play(3, replace(incident(number, "errors"), **{field: value}))
+            assert more(it, before) == (set(before) if number < 7 else set())
+
+
 async def test_a_new_cause_of_an_open_incident_is_sent_once(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, undiagnosed(1, NotificationStage.PEOPLE))

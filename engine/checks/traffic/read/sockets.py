@@ -56,7 +56,9 @@ class SocketCollector(Collector):
                 service=service.name,
                 listens=bool(listening.ports) or listening.has_unix_socket,
                 is_accepting=any(it.listens for it in incoming[service])
-                and not any(it.unread and (it.listens or it.quiet_ms) for it in incoming[service]),
+                and not any(
+                    it.unread and (it.listens or it.owes_response) for it in incoming[service]
+                ),
                 waits_for=self._waits[service][1] if service in self._waits else None,
             )
             for service, listening in self._listening.items()

@@ -65,9 +65,16 @@ def _parse(message: bytes) -> TcpSocket:
     has_sent = acknowledged > 1 or unsent > 0  # The SYN counts as one byte.
     sent_last = state == _ESTABLISHED and has_sent and (not received or sent_ms < received_ms)
     # Within one tick of the kernel's clock, the order of a request and a response is unknown.
-    received_last = received and (not has_sent or received_ms < sent_ms)
-    quiet_ms = sent_ms if sent_last else received_ms if received_last else 0
-    return TcpSocket(inode, port, peer, unread=unread, sent_last=sent_last, quiet_ms=quiet_ms)
+    received_last = received > 0 and (not has_sent or received_ms < sent_ms)
+    return TcpSocket(
+        inode,
+        port,
+        peer,
+        unread=unread,
+        sent_last=sent_last,
+        received_last=received_last,
+        quiet_ms=min(sent_ms, received_ms),
+    )
 
 
 def _tcp_info(message: bytes) -> tuple[int, ...]:

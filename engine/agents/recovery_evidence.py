@@ -1,0 +1,109 @@
+"""Tracks whether requests have succeeded where they failed, and whether fixes last. No I/O."""
+
+from collections.abc import Iterator
+
+from engine.agents.incident_findings import MAX_DETECTION_MS, IncidentFindings
+from engine.agents.scope import is_user_facing, other_scopes, scope_of
+from engine.agents.stopwatch import Now
+from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.probation import relapsed_incidents
+from engine.core.types import IncidentKey, ServiceName, SignalKind
+from engine.telemetry.sliding_window import SlidingWindow
+
+PROBATION_MS = 900_000
+"""How long a fault must stay away before its fix earns trust."""
+
+
+class RecoveryEvidence:
+    """One agent's record of the failed requests that no success has followed, for each open incident."""
+
+    def __init__(
+        self, machine: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
+    ) -> None:
+        """Start with no history. The caller keeps all three arguments up to date."""
+        self._machine = machine
+        self._window = window
+        self._findings = findings
+        self._failed_ms: dict[IncidentKey, list[int]] = {}
+        self._failed_calls_ms: dict[ServiceName, int] = {}
+        """For each service whose newest calls failed, when they did. This outlasts the window."""
+        self._unchecked: set[IncidentKey] = set()
+        """The incidents with a finding that expired because its check could not run."""
+        self._probation_ms: dict[IncidentKey, int] = {}
+
+    def update(self, now_ms: int) -> None:
+        """Read the newest requests. Call this at each step, after the findings were updated."""
+        incidents = self._machine.open_incidents
+        called = {it.key: self._called_services(it) for it in incidents}
+        self._failed_calls_ms = {
+            name: at_ms
+            for names in called.values()
+            for name in names
+            if (at_ms := self._last_failed_call_ms(name, now_ms))
+        }
+        self._failed_ms = {
+            it.key: [
+                *self._logged_failures_ms(it, now_ms),
+                *filter(None, map(self._failed_calls_ms.get, called[it.key])),
+            ]
+            for it in incidents
+        }
+        expired = {key for key, found in self._findings.expired.items() if found}
+        self._unchecked = (self._unchecked | expired) & called.keys()
+
+    def last_failure_ms(self, incident: IncidentLifecycleState) -> int:
+        """Return the time of the newest failure that no success has followed, or 0."""
+        return max(self._failed_ms.get(incident.key, ()), default=0)
+
+    def awaits_success(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether ``incident`` must stay open until requests succeed where they failed."""
+        return any(now_ms - it < AWAIT_SUCCESS_MS for it in self._failed_ms.get(incident.key, ()))
+
+    def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether something that failed has since shown neither failures nor a recovery."""
+        is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
+        return is_silent or incident.key in self._unchecked
+
+    def lasting_fixes(self, now: Now) -> list[IncidentKey]:
+        """Return the incidents whose fix this agent has seen last for ``PROBATION_MS``."""
+        machine, now_ms = self._machine, now.monotonic_ms
+        self._probation_ms = {it: self._probation_ms.get(it, now_ms) for it in machine.probation}
+        relapsed = {key for it in machine.open_incidents for key in relapsed_incidents(machine, it)}
+        return [
+            key
+            for key, since_ms in self._probation_ms.items()
+            if now_ms - since_ms >= PROBATION_MS and key not in relapsed
+        ]
+
+    def _logged_failures_ms(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[int]:
+        failed, manifest = self._window.checks.failed_requests(now_ms), self._machine.manifest
+        if not failed:
+            return
+        scope = scope_of(incident, manifest)
+        others = other_scopes(incident, self._machine.open_incidents, manifest)
+        related = scope.suspects if is_user_facing(incident, manifest) else scope.shows_at
+        services = related.difference(*(it.shows_at for it in others)) | scope.causes
+        onset_ms = self._findings.onsets_ms.get(incident.key, now_ms)
+        for it in failed:
+            if it.service in services and now_ms - it.idle_ms >= onset_ms - MAX_DETECTION_MS:
+                yield now_ms - it.idle_ms
+
+    def _called_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
+        """Return the services whose failed calls, in traces or request metrics, opened ``incident``."""
+        signals = (it.signal for it in incident.anomalies if it.signal.kind is SignalKind.ERRORS)
+        links = ((it.caller, it.service) for it in signals)
+        return {
+            it[1] for it in links if it in self._window.links and not self._window.is_own_page(it)
+        }
+
+    def _last_failed_call_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when a call to ``service`` last failed, or 0 if calls have succeeded since."""
+        failed_ms, served_ms = self._failed_calls_ms.get(service, 0), 0
+        for series in (it for link, it in self._window.links.items() if link[1] == service):
+            for step in series.steps(now_ms - WINDOW_MS, now_ms):
+                if step.counts.requests > 2 * step.counts.errors:
+                    served_ms = max(served_ms, step.end_ms)
+                elif step.counts.requests:
+                    failed_ms = max(failed_ms, step.end_ms)
+        return failed_ms if failed_ms > served_ms else 0

@@ -1,0 +1,17 @@
+"""The agreed attribute that says how well an incident's recovery is proven. No I/O."""
+
+from enum import StrEnum
+
+RECOVERY = "recovery"
+"""The attribute's name. Its subject is an incident, and its value is one ``RecoveryStatus``."""
+
+
+class RecoveryStatus(StrEnum):
+    """What the agents know about a recovery. The values are stored in ledgers."""
+
+    AWAITED = "awaited"
+    """Nothing fails any more, but no request has succeeded where requests failed."""
+    UNVERIFIED = "unverified"
+    """The agents have stopped waiting for evidence of a recovery."""
+    LASTED = "lasted"
+    """The probation of the incident's fix is over."""

@@ -1,0 +1,179 @@
+"""Five agents claim a success, trust a fix or restart a service only on evidence."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents.assessment import assess_plan
+from engine.agents.past_attempts import recovered_before_action
+from engine.checks.traffic.readings import FailedRequests, PeerWait, ServiceSockets
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
+from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
+from engine.consensus.state_machine.state import ActionTrackRecord
+from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
+from engine.incidents.views.alarms import escalation_alarms
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.message import NotificationMessage
+from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
+from engine.telemetry.series import LinkSeries
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, Site
+from tests.unit.agents.test_manual_actions import execute_restart, run_until
+
+FORMAT_4 = [it for it in RELEASED if it.fold == 4][-1]
+CART = FailedRequests(service=WEB, name="GET /cart", status=504, proxy=PROXY)
+WAITING = ServiceSockets(service=WEB, waits_for=PeerWait(address="198.51.100.10:80"))
+
+
+def failing_site(failed: FailedRequests = CART, catalogue: Catalogue = NEWEST) -> Site:
+    site = Site(catalogue)
+    site.failing_per_s, site.failure_status, site.failed = 5, failed.status, (failed,)
+    site.find(ERRORS, WEB, value=500, limit=9)
+    return site
+
+
+def restart_and_heal(site: Site) -> Site:
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+    execute_restart(site, WEB)
+    site.heal()
+    return site
+
+
+def plan_for_approval(site: Site) -> RemediationPlan:
+    run_until(site, IncidentStatus.AWAITING_APPROVAL, 60)
+    return next(iter(site.incidents[-1].attempt.proposals.values())).plan
+
+
+def effect(site: Site) -> FixEffect:
+    return fix_effect(site.incidents[0], site.incidents[0].attempts[0], site.council)
+
+
+def notification(site: Site, grouper: NotificationGrouper) -> NotificationMessage:
+    problems, _ = troubles(site.council, site.windows[0], {}, now_ms=site.now_ms)
+    ended = closed_incident_summaries(site.council)
+    status = EngineStatusReport(site.now_ms, "site", "00", 0, troubles=problems, ended=ended)
+    return grouper.step(status, (), site.now_ms)[-1]
+
+
+@pytest.mark.parametrize("catalogue", [FORMAT_4, NEWEST], ids=["4", "newest"])
+def test_a_fix_is_credited_when_the_failed_route_succeeds_at_last(catalogue: Catalogue) -> None:
+    site = restart_and_heal(failing_site(catalogue=catalogue))
+    site.run(200, step_s=4)
+    assert site.incidents[0].status is IncidentStatus.ACTED
+    site.failed = ()
+    site.run(5)
+    assert effect(site) is FixEffect.HELPED
+
+
+def test_without_requests_an_incident_closes_as_unverified_and_never_pages() -> None:
+    site, grouper = restart_and_heal(failing_site()), NotificationGrouper()
+    for _ in range(16):
+        site.run(40, step_s=4)
+        assert not notification(site, grouper).stage.is_urgent
+    assert notification(site, grouper).state == "Closed, recovery not verified"
+    assert effect(site) is FixEffect.UNVERIFIED
+    assert not site.council.probation
+
+
+def test_a_late_request_that_fails_ends_the_wait() -> None:
+    site = restart_and_heal(failing_site())
+    site.run(120, step_s=4)
+    site.failing_per_s = 1
+    site.find(ERRORS, WEB, value=500, limit=9)
+    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    assert effect(site) is FixEffect.NO_RECOVERY
+
+
+def test_a_fix_earns_trust_only_after_it_has_lasted() -> None:
+    site = Site(fleet=replace(FLEET, earns_trust=True))
+    site.kill(WEB)
+    plan = plan_for_approval(site)
+    site.harness.approve()
+    restart_and_heal(site).run(840, step_s=10)
+    assert site.council.mode(plan) is Policy.ASK
+    site.run(140, step_s=10)
+    assert site.council.mode(plan) is Policy.AUTO
+
+
+def test_a_fault_that_returns_pages_and_costs_its_fix_the_trust() -> None:
+    site, grouper = Site(fleet=replace(FLEET, earns_trust=True)), NotificationGrouper()
+    record = site.council.records["web restart-service"] = ActionTrackRecord(helped=5)
+    site.kill(WEB)
+    restart_and_heal(site).run(120, step_s=4)
+    site.processes[WEB] = replace(site.processes[WEB], alive=False)
+    assert plan_for_approval(site).approval_reasons == ("fault-returned",)
+    page = notification(site, grouper)
+    assert page.is_open_page
+    assert any("has returned" in it.words for it in page.facts)
+    site.harness.approve()
+    restart_and_heal(site).run(40, step_s=2)
+    assert record == ActionTrackRecord(helped=0, failed=1)
+
+
+def test_a_service_that_is_blamed_by_elimination_needs_approval() -> None:
+    site = failing_site(replace(CART, is_guess=True))
+    plan = plan_for_approval(site)
+    assert plan.approval_reasons == ("blamed-by-elimination",)
+    unattended = replace(plan, approval_reasons=(), not_after_ms=site.now_ms + 5_000)
+    for role in AgentRole:
+        vote = assess_plan(
+            role, unattended, site.incidents[0], site.council, site.windows[0], site.now_ms
+        )
+        assert vote.verdict is AssessmentVerdict.REJECT
+
+
+def test_format_4_escalates_instead_of_restarting_on_a_guess() -> None:
+    site = failing_site(replace(CART, is_guess=True), FORMAT_4)
+    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    assert not site.actions
+
+
+def test_a_service_that_waits_for_another_address_is_escalated_with_that_address() -> None:
+    site = failing_site()
+    site.sockets = (WAITING,)
+    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    assert not site.actions
+    (alarm,) = escalation_alarms(site.council, site.windows[0], site.now_ms)
+    assert "198.51.100.10:80" in alarm.remedy
+
+
+def test_a_crashed_service_is_restarted_whatever_it_waited_for() -> None:
+    site = failing_site(replace(CART, is_guess=True))
+    site.sockets = (WAITING,)
+    site.kill(WEB)
+    run_until(site, IncidentStatus.CERTIFIED, 10)
+
+
+@pytest.mark.parametrize("answer", [HealthCheckResult.SILENT, HealthCheckResult.REFUSED])
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_a_database_behind_a_firewall_is_not_restarted_and_a_hung_one_is(
+    answer: HealthCheckResult, is_hidden: bool
+) -> None:
+    site = Site()
+    site.sockets = (ServiceSockets(service=DB, listens=True, is_accepting=is_hidden),)
+    for result in [HealthCheckResult.WELL] * 2 + [answer] * 16:
+        for window in site.windows:
+            window.add(HealthObservation(site.now_ms, DB, result))
+        site.run(2)
+    assert site.incidents
+    assert bool(site.actions) is not is_hidden
+
+
+@pytest.mark.parametrize(("last_failure_s", "had_recovered"), [(27, False), (12, True)])
+def test_a_pause_between_failures_does_not_take_the_credit_from_a_fix(
+    last_failure_s: int, had_recovered: bool
+) -> None:
+    window = SlidingWindow(FLEET)
+    for at_s in range(1, 31):
+        window.add(LinkObservation(1_000 * at_s, PROXY, WEB, at_s, min(at_s, last_failure_s) // 3))
+        window.add(HealthObservation(1_000 * at_s, WEB, HealthCheckResult.WELL))
+    assert recovered_before_action(window, {WEB}, 30_000) is had_recovered
+
+
+def test_a_long_outage_of_a_call_never_becomes_its_baseline() -> None:
+    series = LinkSeries()
+    for at_s in range(0, 7_200, 5):
+        series.add(LinkObservation(1_000 * at_s, PROXY, WEB, 10 * at_s, 4 * max(0, at_s - 300)))
+    assert series.habit.error_share < 0.01
