@@ -114,7 +114,12 @@ class PostmortemSections:
         told, said = self._told, self.texts()
         rows = [
             ("incident", told.incident),
-            ("status", describe_status(told.status)),
+            (
+                "status",
+                _state(told)
+                if told.account and told.account.is_unverified
+                else describe_status(told.status),
+            ),
             ("severity", SEVERITY_NAMES.get(told.severity, "")),
             ("declared by", told.declared_by),
             ("runbook", told.runbook),
