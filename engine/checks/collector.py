@@ -12,7 +12,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
-from engine.checks.traffic.readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 
 
 class CheckUnavailableError(Exception):

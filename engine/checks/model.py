@@ -5,7 +5,7 @@ from enum import IntEnum, StrEnum
 import msgspec
 
 from engine.checks.fix_readings import CertificateFix, Cleanup
-from engine.checks.traffic.readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 
 MAX_FINDINGS = 128

@@ -18,7 +18,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
-from engine.checks.traffic.readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
 
 MAX_DETAILS = 12
 """Maximum number of detail lines in one finding."""

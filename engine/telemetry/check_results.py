@@ -22,7 +22,7 @@ from engine.checks.model import (
     SessionTarget,
 )
 from engine.checks.registry import CHECKS
-from engine.checks.traffic.readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec

@@ -191,7 +191,7 @@ class CusumTest:
             self._test_recovery(now_ms, episode, outcomes, normal)
         else:
             self._test_rise(now_ms, episode, outcomes, normal)
-        if is_quiet and self.episode is not None and not self._awaits_success:
+        if is_quiet and self.episode is episode and not self._awaits_success:
             self.reset()
 
     def reset(self) -> None:

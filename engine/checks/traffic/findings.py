@@ -11,10 +11,10 @@ from engine.checks.traffic.clients import MAX_CLIENTS
 from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
-from engine.checks.traffic.readings import FailedRequests
 from engine.checks.traffic.routes import OTHER_ROUTES
 from engine.checks.traffic.silence import MIN_CLIENTS
 from engine.checks.traffic.upstreams import NO_SERVER, Upstream
+from engine.checks.traffic_readings import FailedRequests
 from engine.core.types import FaultKind
 
 ALL_ROUTES = "all routes"

@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from engine.checks.evidence.model import Peer, ProcessState
-from engine.checks.traffic.readings import PeerWait
+from engine.checks.traffic_readings import PeerWait
 
 MIN_WAIT_MS = 1_000
 MIN_PILED_UP = 3

@@ -11,7 +11,7 @@ from engine.agents.recovery import is_external_caller
 from engine.agents.scope import causes_of, initial_services, joined_services, scope_of
 from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
-from engine.checks.traffic.readings import FailedRequests
+from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName

@@ -15,7 +15,7 @@ from engine.checks.model import (
     FindingSeverity,
     RequestTotals,
 )
-from engine.checks.traffic.readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,

@@ -7,7 +7,7 @@ from engine.changes.model import Change, EarlierSecrets, route_digest
 from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.changes.verdicts.wording import describe_verdict
-from engine.checks.traffic.readings import ServiceSockets
+from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.agents.assessment import assess_plan
 from engine.agents.past_attempts import recovered_before_action
-from engine.checks.traffic.readings import FailedRequests, PeerWait, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect

@@ -10,8 +10,8 @@ from engine.checks.datastores.read.processes import network_of, socket_inodes
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.tcp_sockets import read_tcp_sockets
-from engine.checks.traffic.readings import PeerWait, ServiceSockets
 from engine.checks.traffic.sockets import BROKER_PORTS, TcpSocket, awaited_peer
+from engine.checks.traffic_readings import PeerWait, ServiceSockets
 
 INTERVAL_S = 2.0
 """A wait must be known before an incident opens, so that no restart has to wait for this reading."""

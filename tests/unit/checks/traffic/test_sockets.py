@@ -12,8 +12,8 @@ import pytest
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.evidence.model import Peer, ProcessState
 from engine.checks.traffic.read.sockets import SocketCollector
-from engine.checks.traffic.readings import ServiceSockets
 from engine.checks.traffic.sockets import TcpSocket, awaited_peer
+from engine.checks.traffic_readings import ServiceSockets
 
 PROGRAM = """
 import socket, sys, time
