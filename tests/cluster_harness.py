@@ -34,6 +34,7 @@ from engine.core.types import (
     AgentRole,
     Anomaly,
     AssessmentVerdict,
+    AttributeReported,
     AuthorId,
     CertificateSigned,
     CommandId,
@@ -367,6 +368,11 @@ class ClusterHarness:
     def recover(self, *authors: AgentId) -> list[StateEvent]:
         """Have the given agents, or three by default, report recovery."""
         return self.all_say(authors or AGENTS[:3], IncidentRecovered(self.key, self.attempt.number))
+
+    def end_probation(self) -> None:
+        """Have two agents report that every fix on probation has lasted."""
+        for key in list(self.council.probation):
+            self.all_say(AGENTS[:2], AttributeReported(key, "recovery", ("lasted",)))
 
     def worsen(self, *authors: AgentId) -> list[StateEvent]:
         """Have the given agents, or two by default, report that the incident got worse."""

@@ -113,6 +113,7 @@ def test_an_alert_runs_its_command_after_approval_and_the_command_earns_trust(
     alert(site, firing=False)
     site.run(30)
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
+    site.harness.end_probation()
     assert site.council.mode(plan) is Policy.AUTO
     edited = replace(ON_ALERT, run=(*FLAG, "all")).trigger.binding
     for other in ({"binding": edited}, {"is_relayed": True}):

@@ -19,6 +19,7 @@ from engine.notify.message import NotificationMessage
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
+from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, Site
 from tests.unit.agents.test_manual_actions import execute_restart, run_until
 
@@ -84,6 +85,36 @@ def test_a_late_request_that_fails_ends_the_wait() -> None:
     site.find(ERRORS, WEB, value=500, limit=9)
     run_until(site, IncidentStatus.HANDED_OVER, 60)
     assert effect(site) is FixEffect.NO_RECOVERY
+
+
+def test_calls_that_failed_and_then_stopped_are_no_recovery() -> None:
+    site, requests, errors = Site(), 0, 0
+
+    def call(seconds: int, failing: int) -> None:
+        nonlocal requests, errors
+        for _ in range(seconds):
+            requests, errors = requests + 10, errors + failing
+            for window in site.windows:
+                window.add(LinkObservation(site.now_ms, PROXY, WEB, requests, errors))
+            site.run(1)
+
+    call(30, 0)
+    call(12, 10)
+    restart_and_heal(site).run(152, step_s=4)
+    assert site.incidents[0].status is IncidentStatus.ACTED
+    call(10, 0)
+    assert effect(site) is FixEffect.HELPED
+
+
+def test_an_agent_withdraws_its_recovery_report_when_the_failure_is_back() -> None:
+    site = Site()
+    site.fail_users()
+    run_until(site, IncidentStatus.HANDED_OVER)
+    site.council.cases[site.incidents[0].key].sources.clear()
+    site.harness.recover(*AGENTS[:2])
+    assert site.incidents[0].attempt.recovered
+    site.run(2)
+    assert not site.incidents[0].attempt.recovered
 
 
 def test_a_fix_earns_trust_only_after_it_has_lasted() -> None:

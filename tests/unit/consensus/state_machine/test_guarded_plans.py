@@ -119,6 +119,7 @@ def test_a_new_kind_of_fix_asks_until_it_has_helped() -> None:
     harness.act()
     harness.recover()
 
+    harness.end_probation()
     assert harness.council.mode(plan) is Policy.AUTO
 
 
@@ -234,6 +235,7 @@ def test_a_rollback_gets_credit_or_blame_only_if_its_effect_is_known(
 
     expected = None if helped is None else ActionTrackRecord(int(helped), int(not helped))
     assert harness.status() is IncidentStatus.RECOVERED
+    harness.end_probation()
     assert harness.council.records.get("payments roll-back") == expected
     assert (
         judge_attempt(harness.incident, harness.incident.attempts[0], harness.council)[0] is helped

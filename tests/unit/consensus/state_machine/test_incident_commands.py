@@ -207,6 +207,7 @@ def test_a_closed_incident_records_which_repairs_helped() -> None:
     (remembered,) = harness.council.memory
     assert remembered.status is IncidentStatus.RECOVERED
     assert remembered.repairs == ((PAYMENTS, "restart-service", True),)
+    harness.end_probation()
     assert harness.council.records["payments restart-service"].helped == 1
 
 

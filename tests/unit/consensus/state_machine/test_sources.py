@@ -120,6 +120,7 @@ def test_a_repair_that_helped_is_remembered() -> None:
 
     harness.recover()
 
+    harness.end_probation()
     assert harness.council.records["payments restart-service"].helped == 1
 
 

@@ -120,9 +120,24 @@ def test_a_new_action_needs_approval_and_a_proven_one_runs_automatically() -> No
     harness.act()
     harness.recover()
     assert harness.status() is IncidentStatus.RECOVERED
+    harness.end_probation()
 
     assert harness.council.mode(restart()) is Policy.AUTO
     assert harness.council.mode(restart("catalog")) is Policy.ASK
+
+
+def test_recovery_reports_from_the_wait_for_approval_do_not_take_the_credit() -> None:
+    harness = earning(DRILL_RULES)
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    harness.recover(*AGENTS[:2])
+    harness.approve()
+    harness.certify()
+    harness.act()
+    harness.recover()
+
+    assert harness.council.memory[-1].repairs == ((PAYMENTS, "restart-service", True),)
 
 
 def test_without_earned_trust_the_configured_mode_applies_directly() -> None:
