@@ -332,6 +332,7 @@ def test_a_stuck_worker_is_restarted_until_its_queue_moves(is_attributed: bool) 
     site.heal()
     site.run(20)
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
+    site.harness.end_probation()
     assert site.council.mode(plan) is Policy.AUTO
 
 
