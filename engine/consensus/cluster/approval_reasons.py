@@ -1,5 +1,7 @@
 """The sentences for the ids in ``RemediationPlan.approval_reasons``. No I/O."""
 
+from engine.changes.undo_risks import DATA_STORE_VERSION, risk_reason
+
 ALWAYS_ASKS = "always-asks"
 BLAMED_BY_ELIMINATION = "blamed-by-elimination"
 WAITS_FOR_PEER = "waits-for-peer"
@@ -9,6 +11,7 @@ APPROVAL_REASONS = {
     ALWAYS_ASKS: "this kind of fix never runs unattended",
     BLAMED_BY_ELIMINATION: "the service shows no fault of its own and is only suspected by elimination",
     WAITS_FOR_PEER: "the service's workers are waiting for another server",
+    DATA_STORE_VERSION: risk_reason(DATA_STORE_VERSION),
     FAULT_RETURNED: "the fault has returned soon after its last fix",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""
