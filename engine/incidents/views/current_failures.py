@@ -19,7 +19,7 @@ from engine.notify.engine_status import Failure
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
 from engine.notify.summary.phrases import CAUSE_PHRASES, in_tense
-from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE
+from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
 FIRST_PROBE_MS = 10_000
@@ -29,6 +29,7 @@ FIRST_TELEMETRY_MS = 15_000
 MIN_FAILING_PERMILLE = 100
 REQUESTS_FAIL = "requests of users fail"
 """The notifier stores this text to recognize a repeat, so a new wording would page people again."""
+_EFFECTS_OF_WAIT = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
 _REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING})
 
 
@@ -123,8 +124,14 @@ def _checks(
             it.service,
             is_confirmed=is_repeated or it.reason in NOT_FIXED_BY_RESTART,
             is_initial=not has_changed and checks.since_ms(it) <= opened_ms + FIRST_PROBE_MS,
-            is_explained=it.check == PROBE and _owner(council, it.service) != incident.key,
+            is_explained=(it.check == PROBE and _owner(council, it.service) != incident.key)
+            or (it.reason in _EFFECTS_OF_WAIT and _waits(window, it.service, now_ms)),
         )
+
+
+def _waits(window: SlidingWindow, service: str, now_ms: int) -> bool:
+    """Check whether the workers of ``service`` wait for another server, which its page names."""
+    return window.checks.sockets(service, now_ms).waits_for is not None
 
 
 def _owner(council: IncidentStateMachine, probed: str) -> str:
@@ -166,4 +173,5 @@ def _logged_causes(
         is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
         if not is_old and logs_cause_repeatedly(window, service, now_ms):
             text = in_tense(CAUSE_PHRASES[line.cause], over=False).format(service)
-            yield Failure(text, service, is_confirmed=True)
+            is_effect = line.cause == "workers-used-up" and _waits(window, service, now_ms)
+            yield Failure(text, service, is_confirmed=True, is_explained=is_effect)

@@ -288,6 +288,8 @@ def _checks_of_node(
             node=node,
             routes=tuple(it for it in report.routes[:MAX_ROUTES] if it.service in here),
             usage=report.usage,
+            failed=tuple(it for it in report.failed if it.service in here),
+            sockets=tuple(it for it in report.sockets if it.service in here),
         ),
     )
 

@@ -21,7 +21,9 @@ from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, Site
+from tests.unit.agents.test_incident_endings import log
 from tests.unit.agents.test_manual_actions import execute_restart, run_until
+from tests.unit.agents.test_old_evidence import WORKER_TIMEOUT
 
 FORMAT_4 = [it for it in RELEASED if it.fold == 4][-1]
 CART = FailedRequests(service=WEB, name="GET /cart", status=504, proxy=PROXY)
@@ -168,6 +170,22 @@ def test_a_service_that_waits_for_another_address_is_escalated_with_that_address
     assert not site.actions
     (alarm,) = escalation_alarms(site.council, site.windows[0], site.now_ms)
     assert "198.51.100.10:80" in alarm.remedy
+    grouper = NotificationGrouper()
+    before = notification(site, grouper).revision
+    log(site, WORKER_TIMEOUT, 20)
+    assert notification(site, grouper).revision == before, "busy workers are no new failure"
+
+
+def test_another_route_that_fails_behind_an_escalated_incident_is_notified() -> None:
+    site, grouper = failing_site(), NotificationGrouper()
+    site.sockets = (WAITING,)
+    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    before = notification(site, grouper).revision
+    site.failed += (replace(CART, name="GET /wiki", status=500),)
+    site.run(1)
+    page = notification(site, grouper)
+    assert page.revision > before
+    assert "GET /wiki: HTTP 500" in page.title
 
 
 def test_a_crashed_service_is_restarted_whatever_it_waited_for() -> None:
