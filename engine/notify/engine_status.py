@@ -248,7 +248,7 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     note_entry: int = 0
     """The number of the ledger entry with ``note``, or 0."""
     symptoms: tuple[str, ...] = ()
-    """The failing routes with their HTTP statuses. They tell apart failures with the same ``fault``."""
+    """The failing routes, their statuses and the awaited servers. They tell apart failures with the same ``fault``."""
     has_returned: bool = False
     """Whether the fault is back although a fix had ended it."""
     awaits_requests: bool = False

@@ -74,20 +74,30 @@ def current_failures(
                 is_explained=len(council.open_incidents) > 1
                 and _owner(council, it.service) != incident.key,
             )
-            for text, it in failing_requests(incident, council, window, now_ms).items()
+            for text, it in _failing_requests(incident, council, window, now_ms).items()
         )
     return tuple(found)
 
 
-def failing_requests(
+def current_symptoms(
     incident: IncidentLifecycleState,
     machine: IncidentStateMachine,
-    window: SlidingWindow | None,
+    window: SlidingWindow,
+    now_ms: int,
+) -> tuple[str, ...]:
+    """Return the failing routes and the awaited servers, which tell ``incident`` apart from similar ones."""
+    waits = (window.checks.sockets(it, now_ms).waits_for for it in causes_of(incident))
+    awaited = (f"waits for {it.service or it.address}" for it in waits if it is not None)
+    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited)))
+
+
+def _failing_requests(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
     now_ms: int,
 ) -> dict[str, FailedRequests]:
     """Return what access logs show failing in the services of ``incident``, by a text that identifies it."""
-    if window is None:
-        return {}
     critical = {it.service for it in window.checks.critical(now_ms) if it.is_traffic}
     services = critical & scope_of(incident, machine.manifest).shows_at
     return {

@@ -34,7 +34,7 @@ from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
 from engine.incidents.views.change_facts import change_facts, undo_step
 from engine.incidents.views.check_facts import failed_checks
 from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
-from engine.incidents.views.current_failures import current_failures, failing_requests
+from engine.incidents.views.current_failures import current_failures, current_symptoms
 from engine.incidents.views.incident import why_no_plan
 from engine.incidents.views.manual_status import MAX_PAGING_SEVERITY, manual_advice, never_pages
 from engine.incidents.views.plan_details import plan_details
@@ -292,7 +292,7 @@ def _build_failure(
         what_changed=account.what_changed,
         severity=account.severity,
         never_pages=never_pages(incident, council),
-        symptoms=tuple(sorted(failing_requests(incident, council, window, now_ms))),
+        symptoms=current_symptoms(incident, council, window, now_ms) if window is not None else (),
         has_returned=bool(relapsed_incidents(council, incident)),
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
     )

@@ -176,6 +176,20 @@ def test_a_service_that_waits_for_another_address_is_escalated_with_that_address
     assert notification(site, grouper).revision == before, "busy workers are no new failure"
 
 
+def test_a_wait_for_another_address_is_no_repeat() -> None:
+    site, grouper = failing_site(), NotificationGrouper()
+    site.sockets, findings = (WAITING,), site.findings
+    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    before = notification(site, grouper).revision
+    site.heal()
+    site.failed = ()
+    run_until(site, IncidentStatus.SUBSIDED, 60)
+    site.failing_per_s, site.failed, site.findings = 5, (CART,), findings
+    site.sockets = (replace(WAITING, waits_for=PeerWait(address="198.51.100.13:6432")),)
+    run_until(site, IncidentStatus.HANDED_OVER, 90)
+    assert notification(site, grouper).revision > before
+
+
 def test_another_route_that_fails_behind_an_escalated_incident_is_notified() -> None:
     site, grouper = failing_site(), NotificationGrouper()
     site.sockets = (WAITING,)
