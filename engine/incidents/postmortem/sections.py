@@ -114,7 +114,12 @@ class PostmortemSections:
         told, said = self._told, self.texts()
         rows = [
             ("incident", told.incident),
-            ("status", describe_status(told.status)),
+            (
+                "status",
+                _state(told)
+                if told.account and told.account.is_unverified
+                else describe_status(told.status),
+            ),
             ("severity", SEVERITY_NAMES.get(told.severity, "")),
             ("declared by", told.declared_by),
             ("runbook", told.runbook),
@@ -387,6 +392,8 @@ def certificate_file(certificate: msgspec.Struct) -> str:
 def _state(told: Postmortem) -> str:
     if told.log_ends_ms:
         return "Still open when the ledger ends"
+    if told.account is not None and told.account.is_unverified:
+        return "Closed, recovery not verified"
     return "Resolved" if told.ended_ms else "Still open"
 
 

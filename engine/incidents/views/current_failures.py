@@ -9,6 +9,9 @@ from collections.abc import Iterator
 from engine.agents.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.agents.recovery import is_external_caller
 from engine.agents.scope import causes_of, initial_services, joined_services, scope_of
+from engine.checks.traffic.cusum import WINDOW_MS
+from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
@@ -16,7 +19,7 @@ from engine.notify.engine_status import Failure
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
 from engine.notify.summary.phrases import CAUSE_PHRASES, in_tense
-from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE
+from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
 FIRST_PROBE_MS = 10_000
@@ -26,6 +29,7 @@ FIRST_TELEMETRY_MS = 15_000
 MIN_FAILING_PERMILLE = 100
 REQUESTS_FAIL = "requests of users fail"
 """The notifier stores this text to recognize a repeat, so a new wording would page people again."""
+_EFFECTS_OF_WAIT = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
 _REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING})
 
 
@@ -61,7 +65,51 @@ def current_failures(
         )
     if not incident.status.is_automatic:
         found += _logged_causes(window, account, services, opened_ms, now_ms)
+        found += (
+            Failure(
+                text,
+                it.service,
+                is_confirmed=True,
+                is_initial=now_ms - it.age_ms <= opened_ms + WINDOW_MS,
+                is_explained=len(council.open_incidents) > 1
+                and _owner(council, it.service) != incident.key,
+            )
+            for text, it in _failing_requests(incident, council, window, now_ms).items()
+        )
     return tuple(found)
+
+
+def current_symptoms(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> tuple[str, ...]:
+    """Return the failing routes and the awaited servers, which tell ``incident`` apart from similar ones."""
+    waits = (window.checks.sockets(it, now_ms).waits_for for it in causes_of(incident))
+    awaited = (f"waits for {it.service or it.address}" for it in waits if it is not None)
+    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited)))
+
+
+def _failing_requests(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> dict[str, FailedRequests]:
+    """Return what access logs show failing in the services of ``incident``, by a text that identifies it."""
+    critical = {it.service for it in window.checks.critical(now_ms) if it.is_traffic}
+    services = critical & scope_of(incident, machine.manifest).shows_at
+    return {
+        f"{it.service} {it.name}: {_outcome(it.status)}": it
+        for it in window.checks.failed_requests(now_ms)
+        if it.service in services and it.idle_ms <= WINDOW_MS
+    }
+
+
+def _outcome(status: int) -> str:
+    """Name a kind of failure. One hang shows as slow, abandoned and timed-out requests in turn."""
+    return "slow or no response" if status in (0, ABANDONED, 504) else f"HTTP {status}"
 
 
 def _checks(
@@ -86,8 +134,14 @@ def _checks(
             it.service,
             is_confirmed=is_repeated or it.reason in NOT_FIXED_BY_RESTART,
             is_initial=not has_changed and checks.since_ms(it) <= opened_ms + FIRST_PROBE_MS,
-            is_explained=it.check == PROBE and _owner(council, it.service) != incident.key,
+            is_explained=(it.check == PROBE and _owner(council, it.service) != incident.key)
+            or (it.reason in _EFFECTS_OF_WAIT and _waits(window, it.service, now_ms)),
         )
+
+
+def _waits(window: SlidingWindow, service: str, now_ms: int) -> bool:
+    """Check whether the workers of ``service`` wait for another server, which its page names."""
+    return window.checks.sockets(service, now_ms).waits_for is not None
 
 
 def _owner(council: IncidentStateMachine, probed: str) -> str:
@@ -129,4 +183,5 @@ def _logged_causes(
         is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
         if not is_old and logs_cause_repeatedly(window, service, now_ms):
             text = in_tense(CAUSE_PHRASES[line.cause], over=False).format(service)
-            yield Failure(text, service, is_confirmed=True)
+            is_effect = line.cause == "workers-used-up" and _waits(window, service, now_ms)
+            yield Failure(text, service, is_confirmed=True, is_explained=is_effect)
