@@ -34,8 +34,11 @@ async def write_shop_settings(
         raise Malformed(f"the shop's services were not found: {found.said}")
     tables = [f"fleet = {toml(str(paths.manifest))}\n", CONFINED]
     # The general checks cannot enlarge a cache, so the shop reports on Redis itself.
-    caches = [it.name for it in read_manifest(paths.manifest).service if it.kind == "redis"]
+    services = read_manifest(paths.manifest).service
+    caches = [it.name for it in services if it.kind == "redis"]
     tables += [f"[checks.datastore.{toml(it)}]\nenabled = false\n" for it in caches]
+    databases = [it.name for it in services if it.kind == "postgres"]
+    tables += [f"[checks.datastore.{toml(it)}]\nend_sessions = true\n" for it in databases]
     urls = [(name, at.health) for name, at in endpoints.services.items() if at.health]
     tables.append("[health]\n" + "".join(f"{toml(name)} = {toml(url)}\n" for name, url in urls))
     for name, at in endpoints.services.items():

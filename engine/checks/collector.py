@@ -39,6 +39,8 @@ class ServiceTarget(msgspec.Struct, frozen=True, kw_only=True):
     calls: tuple[str, ...] = ()
     """The services that this service depends on."""
     is_job: bool = False
+    configured_name: str = ""
+    """The service's name in the settings, if ``name`` is the orchestrator's spelling of it."""
 
 
 class ServiceFiles(msgspec.Struct, frozen=True, kw_only=True):

@@ -190,6 +190,8 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Why the checks cannot run. Empty if the last run succeeded."""
     permission: str = ""
     """The access that is missing, if that is the reason."""
+    is_unsupported: bool = False
+    """Whether the reason is a capability that this system lacks, which is not a failure."""
 
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -37,6 +37,8 @@ def report_lines(report: CheckReport, *, verbose: bool) -> Iterator[str]:
         yield f"{'UNKNOWN':10}{it.name}: {it.error}"
         yield from [f"{_INDENT}Needs: {it.permission}"] * bool(it.permission)
         yield ""
+    for it in _unsupported(report):
+        yield f"Not supported here: {it.name}: {it.error.rstrip('.')}."
     if working := [it.name for it in report.collectors if it.ran_ms and not it.error]:
         yield f"Checked: {', '.join(working)}."
     yield _summary(report)
@@ -75,12 +77,20 @@ def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, objec
             }
             for it in _unavailable(report)
         ],
+        "unsupported": [
+            {"name": it.name, "service": it.service, "checks": it.checks, "reason": it.error}
+            for it in _unsupported(report)
+        ],
         "checked": [it.name for it in report.collectors if it.ran_ms and not it.error],
     }
 
 
 def _unavailable(report: CheckReport) -> list[CollectorStatus]:
-    return [it for it in report.collectors if it.error]
+    return [it for it in report.collectors if it.error and not it.is_unsupported]
+
+
+def _unsupported(report: CheckReport) -> list[CollectorStatus]:
+    return [it for it in report.collectors if it.is_unsupported]
 
 
 def _finding_lines(finding: CheckFinding) -> Iterator[str]:

@@ -2,13 +2,17 @@
 
 import argparse
 import re
+import shlex
 from collections.abc import Container, Sequence
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.accounts import (
     PLACEHOLDER,
     creation_statements,
+    redis_arguments,
     removal_statement,
     signal_statement,
 )
@@ -23,6 +27,7 @@ from engine.checks.datastores.read.credentials import account_file, load_account
 from engine.checks.datastores.read.processes import find_server, proc_text
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.cli.prompts import TerminalPrompter
+from engine.config.discovery.settings_diff import configured_names
 from engine.config.loader import read_settings
 from engine.consensus.cluster.action_catalogue import risk_of, tag_of
 from engine.consensus.cluster.catalogues import NEWEST
@@ -59,14 +64,20 @@ def offer_monitoring_accounts(
         return  # Starting the engine reports the error.
     configured = settings.checks.datastore
     wanted = {str(it.name) for it in manifest.service} - {
-        name for name, it in configured.items() if it != DatastoreConfig(type=it.type)
+        name
+        for name, it in configured.items()
+        if it != DatastoreConfig(type=it.type, end_sessions=it.end_sessions)
     }
     targets = [
-        ServiceTarget(name=it.name, pids=(it.pid,), containers=_container_of(it))
-        for it in services
+        ServiceTarget(name=name or it.name, pids=(it.pid,), containers=_container_of(it))
+        for it, name in configured_names(services, settings.resources, manifest)
         if it.pid and not it.job
     ]
     observed = wanted if is_node else _only_observed(manifest, rules)
+    decided = {name: it.end_sessions for name, it in configured.items()}
+    observed = {
+        it for it in wanted if decided.get(it) is False or (it in observed and not decided.get(it))
+    }
     offer_accounts(targets, wanted, paths, yes=args.yes, observed=observed)
 
 
@@ -132,8 +143,9 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
     if not TerminalPrompter(take_defaults=yes).agreed(f"Run them in {name}?", default=yes):
         _print(f"{name} was not changed. To create the account later, add --yes. See {GUIDE}.")
         return
-    may_signal = _agrees_to_signals(access, yes=yes, is_observed=is_observed)
+    answer = _agrees_to_signals(access, yes=yes, is_observed=is_observed)
     account = stored if stored and stored.type is kind else new_account(kind)
+    account, may_signal = replace(account, may_end_sessions=answer), bool(answer)
     paths.make()
     save_account(paths.credentials, name, account)
     try:
@@ -145,7 +157,12 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
             f"  {write_manual_script(access, account, paths.credentials, may_signal=may_signal)}",
         )
         if kind is StoreType.REDIS:
-            _print("Then run ACL SAVE or CONFIG REWRITE, so that the account survives a restart.")
+            _print(
+                "To keep the account after a restart, run ACL SAVE if the server has an ACL file, or "
+                "CONFIG REWRITE if it has a configuration file. If it has neither, as is common in "
+                "a container, add these arguments to the server's command:",
+                f"  {shlex.join(redis_arguments(account.password))}",
+            )
         return
     _print(
         f"created {account.user} in {name}; its password is in {paths.credentials}",
@@ -155,16 +172,16 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
         _print(f"the account cannot log in yet: {failure}. See {GUIDE}.")
 
 
-def _agrees_to_signals(access: StoreAccess, *, yes: bool, is_observed: bool) -> bool:
-    """Ask whether the account of a SQL database may also end sessions."""
+def _agrees_to_signals(access: StoreAccess, *, yes: bool, is_observed: bool) -> bool | None:
+    """Ask whether the account of a SQL database may also end sessions. Return None if nobody is asked."""
     if access.type not in (StoreType.POSTGRES, StoreType.MYSQL):
-        return False
+        return None
     if yes and is_observed:
         _print(
             f"The account gets no right to end sessions of {access.service}. Before you allow "
             f"fixes there, run: {signal_statement(access.type)}"
         )
-        return False
+        return None
     _print(
         "To fix a blocking session or used-up connections, the account needs one more right. It "
         "can then cancel queries and end sessions, but still cannot read or change your data:",

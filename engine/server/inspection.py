@@ -23,6 +23,7 @@ from engine.checks.settings import ChecksConfig
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
+from engine.config.services import internal_name
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.remediation.orchestrators.discovered import (
@@ -75,6 +76,9 @@ async def inspect_machine(
         for it in found
     ]
     services = (*targets, *_unmanaged_servers(targets))
+    spellings = {it.configured_name: it.name for it in targets}
+    stores = {spellings.get(name, name): it for name, it in config.datastore.items()}
+    config = msgspec.structs.replace(config, datastore=stores)
     report = await CheckScheduler(
         partial(machine_collectors, config=config, credentials_dir=credentials_dir),
         lambda: services,
@@ -122,6 +126,7 @@ def _target(
         containers=tuple(container for container, _ in containers),
         calls=tuple(calls),
         is_job=service.job,
+        configured_name=internal_name(service.name),
     )
 
 

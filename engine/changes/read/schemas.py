@@ -11,7 +11,13 @@ from engine.changes.observer import Observer, Part, PartsReading
 from engine.changes.schemas import format_schema
 from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.checks.datastores.collectors import store_types
-from engine.checks.datastores.read.access import AccessDeniedError, StoreAccess, StoreError, locate
+from engine.checks.datastores.read.access import (
+    AccessDeniedError,
+    StoreAccess,
+    StoreError,
+    UnsupportedError,
+    locate,
+)
 from engine.checks.datastores.read.base import REST_FACTOR, RETRY_DENIED_MS
 from engine.checks.datastores.read.mysql_connection import MysqlConnection
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
@@ -224,19 +230,22 @@ def _read_postgres(access: StoreAccess, server: _Server) -> None:
             _read_database(first, access.config.database, server)
     server.listings = {name: it for name, it in server.listings.items() if name in names}
     server.fingerprints = {name: it for name, it in server.fingerprints.items() if name in names}
+    denied, unserved = ("denied", access.server), ("unserved", access.server)
     for name in names[:MAX_DATABASES]:
         # A database whose login was rejected is tried again when the server's process has changed.
-        denied = ("denied", access.server)
-        if name == access.config.database or server.fingerprints.get(name) == denied:
+        if name == access.config.database or server.fingerprints.get(name) in (denied, unserved):
             continue
         try:
             opened = access.connect(partial(PostgresConnection, database=name), [first.login])
-        except AccessDeniedError:
-            server.fingerprints[name] = denied
+        except (AccessDeniedError, UnsupportedError) as error:
+            server.fingerprints[name] = unserved if isinstance(error, UnsupportedError) else denied
             continue
         with closing(opened):
             _read_database(opened, name, server)
-    unread = [it for it in names if it not in server.listings]
+    # The checks report the databases that a pooler does not serve.
+    unread = [
+        it for it in names if it not in server.listings and server.fingerprints.get(it) != unserved
+    ]
     if len(names) > MAX_DATABASES:
         server.problem = f"Only the schemas of the {MAX_DATABASES} oldest databases of {access.service} are read."
     elif unread:

@@ -11,6 +11,7 @@ PLACEHOLDER = "<generated>"
 """Stands for the password where the statements are shown."""
 SCRAM_ITERATIONS = 4_096
 """PostgreSQL's default."""
+RDS_PROCEDURES = ("rds_kill", "rds_kill_query")
 _MYSQL_USERS = (f"'{ACCOUNT_NAME}'@'localhost'", f"'{ACCOUNT_NAME}'@'127.0.0.1'")
 _REDIS_COMMANDS = "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|get +client|list +client|setname"
 
@@ -61,6 +62,19 @@ def signal_statement(kind: StoreType, account: str = "") -> str:
     # MariaDB runs the first comment. MySQL 8 runs the second, which MariaDB skips.
     privilege = "/*M! CONNECTION ADMIN */ /*!80000 CONNECTION_ADMIN */"
     return f"GRANT {privilege} ON *.* TO {account or ', '.join(_MYSQL_USERS)};"
+
+
+def rds_signal_statement(account: str) -> str:
+    """Return the statements that let an account end sessions of MySQL on Amazon RDS."""
+    return " ".join(f"GRANT EXECUTE ON PROCEDURE mysql.{it} TO {account};" for it in RDS_PROCEDURES)
+
+
+def redis_arguments(password: str) -> list[str]:
+    """Return the server's arguments that define the account at each start. They contain only a hash."""
+    (statement,) = creation_statements(
+        StoreType.REDIS, encode_password(StoreType.REDIS, password, b"")
+    )
+    return ["--user", *statement.split()[2:]]
 
 
 def removal_statement(kind: StoreType) -> str:

@@ -17,8 +17,9 @@ FIX_PERMISSION = Check(
     id="database.fix_permission",
     title="The monitoring account may not end database sessions",
     why="A blocking session or a client that uses up all connections is escalated instead of fixed.",
-    condition="The finding is informational if the account lacks `pg_signal_backend` in PostgreSQL, "
-    "`CONNECTION ADMIN` in MariaDB or `CONNECTION_ADMIN` in MySQL.",
+    condition="The finding is informational if you have not agreed that fixes end sessions, or if "
+    "the account lacks `pg_signal_backend` in PostgreSQL, `CONNECTION ADMIN` in MariaDB or "
+    "`CONNECTION_ADMIN` in MySQL.",
     unit="",
 )
 DATABASE_CHECKS = (
@@ -50,6 +51,8 @@ class DatabaseReading(msgspec.Struct, frozen=True, kw_only=True):
     right: SignalRight = SignalRight.ALL
     account: str = ""
     """The monitor's account, as a ``GRANT`` statement names it."""
+    remedy: str = ""
+    """The steps that give the monitor the right, if a ``GRANT`` to ``account`` may not be enough."""
 
     @property
     def is_notable(self) -> bool:
@@ -117,8 +120,9 @@ class DatabaseHistory:
 def _permission_findings(store: Store, reading: DatabaseReading) -> list[CheckFinding]:
     if reading.right is not SignalRight.NONE:
         return []
+    remedy = reading.remedy or f"run: {signal_statement(store.type, reading.account)}"
     summary = (
-        f"The monitoring account may not end sessions of {store.service}, so locks and used-up "
-        f"connections are only escalated. To allow it, run: {signal_statement(store.type, reading.account)}"
+        f"Fixes may not end sessions of {store.service}, so locks and used-up "
+        f"connections are only escalated. To allow it, {remedy}"
     )
     return [store.finding(FIX_PERMISSION, FindingSeverity.INFO, summary)]

@@ -202,11 +202,13 @@ def session_command(store: Store, session: Session) -> str:
 def manual_fix(store: Store, sessions: Sequence[Session]) -> str:
     """Return the sentence that tells a person how to end sessions that the monitor may not end."""
     ids = [f"{it.id:d}" for it in sessions[:MAX_MANUAL_SESSIONS]]
-    statement = " ".join(f"KILL {it};" for it in ids)
+    statement = " ".join(
+        f"CALL mysql.rds_kill({it});" if store.is_rds else f"KILL {it};" for it in ids
+    )
     if store.type is StoreType.POSTGRES:
         source = f"(pid) FROM unnest(ARRAY[{','.join(ids)}]) pid" if ids[1:] else f"({ids[0]})"
         statement = f"SELECT pg_terminate_backend{source};"
-    return f" The monitoring account may not end such sessions. To do so, run: {statement}"
+    return f" Fixes may not end such sessions. To do so yourself, run: {statement}"
 
 
 def long_transaction_findings(store: Store, sessions: Sequence[Session]) -> list[CheckFinding]:

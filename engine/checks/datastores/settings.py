@@ -52,6 +52,8 @@ class DatastoreConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_
     """A file with the certificate authorities to trust instead of the system's."""
     enabled: bool = True
     """Whether to check this store."""
+    end_sessions: bool | None = None
+    """Whether fixes may cancel queries and end sessions. By default they may only if you granted that right to the monitoring account; an administrator's login never implies it."""
 
     def __post_init__(self) -> None:
         if self.password_file and self.password_env:

@@ -22,6 +22,8 @@ class Store(msgspec.Struct, frozen=True):
     type: StoreType
     client: tuple[str, ...] = ()
     """The command with which an administrator starts the store's own client."""
+    is_rds: bool = False
+    """Whether this is MySQL on Amazon RDS, where only a stored procedure ends other users' sessions."""
 
     @property
     def server(self) -> CheckedObject:

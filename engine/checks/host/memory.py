@@ -13,6 +13,8 @@ from engine.core.types import FaultKind
 
 LOW_SHARE = 0.05
 THRASHING_PERCENT = 20
+THRASHING_FAULTS_PER_S = 200
+"""At 1 ms for each read from disk, this many page faults take 20 % of the time."""
 KILL_MEMORY_MS = 600_000
 """How long an out-of-memory kill is reported."""
 RECENT_KILL_MS = 60_000
@@ -24,7 +26,8 @@ HOST = Check(
     why="The kernel drops caches, swaps memory to disk and finally kills processes.",
     condition="The finding is a warning if less than 5 % of the host's memory has been available "
     "for 5 minutes. The finding is critical if, for 15 s, less than 5 % of the memory is "
-    "available and all processes are stalled on memory 20 % of the time.",
+    "available and all processes are stalled on memory 20 % of the time. If the kernel does "
+    "not report pressure, 200 major page faults a second count as stalled.",
     unit="bytes in use",
     fault=FaultKind.USED_UP,
     cause="memory-used-up",
@@ -74,6 +77,8 @@ class MemoryReading(msgspec.Struct, frozen=True, kw_only=True):
     """Kills on the whole host since it booted."""
     services: tuple[ServiceMemory, ...] = ()
     programs: tuple[ProgramUsage, ...] = ()
+    major_faults_per_s: float = 0.0
+    """Measured only if the kernel does not report pressure."""
 
     @property
     def is_low(self) -> bool:
@@ -91,7 +96,10 @@ def reclaimable_zfs_cache(arcstats: str) -> int:
 def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
     """Yield the findings about memory usage. The caller reports only those that persist."""
     if reading.is_low:
-        is_thrashing = reading.pressure.last_10_s >= THRASHING_PERCENT
+        is_thrashing = (
+            reading.pressure.last_10_s >= THRASHING_PERCENT
+            or reading.major_faults_per_s >= THRASHING_FAULTS_PER_S
+        )
         yield CheckFinding(
             check=HOST.id,
             severity=FindingSeverity.CRITICAL if is_thrashing else FindingSeverity.WARNING,

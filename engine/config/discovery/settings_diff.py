@@ -12,7 +12,16 @@ from engine.remediation.orchestrators.discovered import (
 from engine.remediation.resources.bindings import Binding
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["new_and_missing_services", "new_calls"]
+__all__ = ["configured_names", "new_and_missing_services", "new_calls"]
+
+
+def configured_names(
+    found: Iterable[DiscoveredService], resources: Mapping[str, Binding], manifest: Manifest
+) -> list[tuple[DiscoveredService, str | None]]:
+    """Pair each discovered service with its name in the settings, or with None if it is not in them."""
+    names = ServiceNames.of(manifest.service)
+    bound = {_key(fields_of(it)): name for name, it in resources.items()}
+    return [(it, bound.get(_key(it.resource)) or names.match(it.name)) for it in found]
 
 
 def new_and_missing_services(
@@ -22,12 +31,9 @@ def new_and_missing_services(
 
     A service that the user has renamed is recognized by the container, unit or workload that runs it.
     """
-    names = ServiceNames.of(manifest.service)
-    bound = {_key(fields_of(it)): name for name, it in resources.items()}
     known: set[str] = set()
     new = []
-    for service in found:
-        name = bound.get(_key(service.resource)) or names.match(service.name)
+    for service, name in configured_names(found, resources, manifest):
         if name is None:
             new.append(service)
         else:

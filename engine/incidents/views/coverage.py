@@ -139,7 +139,7 @@ def unavailable_check_rows(reports: Iterable[CheckReport]) -> dict[str, SourceRo
     """Return a UI row for each collector that cannot run, with the reason and the missing permission."""
     rows = {}
     for report in reports:
-        for it in (it for it in report.collectors if it.error):
+        for it in (it for it in report.collectors if it.error and not it.is_unsupported):
             name = f"{CHECK_SOURCE_PREFIX}{it.name}"
             name += f" of {it.service}" if it.service and it.service not in name.split() else ""
             name += f" on {report.node}" if report.node else ""

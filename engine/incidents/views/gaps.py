@@ -69,10 +69,14 @@ def _silent_sources(state: ScreenState) -> Iterator[GapRow]:
 def _unavailable_checks(reports: Iterable[CheckReport]) -> Iterator[GapRow]:
     for report in reports:
         for status in report.collectors:
+            # A collector's error is a fact, often followed by its fix.
+            fact, _, fix = status.error.rstrip(".").partition(". ")
+            if status.is_unsupported:
+                name = status.name + (f" on {report.node}" if report.node else "")
+                summary = f"Not supported here: {name} ({fact})"
+                yield GapRow(name, status.service, summary, fix or "No action is needed")
             one = CheckReport(at_ms=report.at_ms, collectors=(status,), node=report.node)
             for name in unavailable_check_rows([one]):
-                # A collector's error is a fact, often followed by its fix.
-                fact, _, fix = status.error.rstrip(".").partition(". ")
                 grant = f"Grant {status.permission}" if status.permission else ""
                 summary = f"Not checked: {name.removeprefix(CHECK_SOURCE_PREFIX)} ({fact})"
                 remedy = fix or grant or f"For details, run: {COMMAND} inspect"

@@ -202,4 +202,4 @@ def _check_blocker(action: StopQuery, session: Session, findings: Sequence[Check
 
 def _check_target(target: SessionTarget) -> None:
     if not target.is_permitted:
-        raise ActionRefusedError("the monitoring account may not end these sessions")
+        raise ActionRefusedError("fixes may not end these sessions")

@@ -10,8 +10,14 @@ from typing import TypeVar
 import msgspec
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.datastores.consent import SessionConsent
 from engine.checks.datastores.read import processes
-from engine.checks.datastores.read.credentials import configured_password, load_account
+from engine.checks.datastores.read.credentials import (
+    StoredAccount,
+    configured_password,
+    load_account,
+)
+from engine.checks.datastores.read.postgres_image import image_superuser
 from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.read.sockets import Endpoint, open_socket
 from engine.checks.datastores.settings import (
@@ -51,6 +57,10 @@ class StoreFullError(StoreError):
     """A store has refused the connection because it has too many."""
 
 
+class UnsupportedError(StoreError):
+    """A store, or the pooler in front of it, lacks a capability. Another attempt would not help."""
+
+
 class Login(msgspec.Struct, frozen=True, kw_only=True):
     """One way to log in to a store."""
 
@@ -74,6 +84,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     endpoints: tuple[Endpoint, ...]
     """The store's addresses, Unix sockets first."""
     credentials_dir: Path | None = None
+    configured_name: str = ""
+    """The service's name in the settings, if it differs from ``service``."""
 
     @property
     def port(self) -> int:
@@ -84,8 +96,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         """Return the ways to log in with the monitoring account, which is either configured or saved by ``connect``."""
         user, password = self.config.user, configured_password(self.config)
         if not (user or password):
-            stored = load_account(self.credentials_dir, self.service)
-            if stored is None or stored.type is not self.type:
+            if (stored := self._stored_account()) is None:
                 return []
             user, password = stored.user, stored.password
         endpoints = self.endpoints
@@ -93,6 +104,19 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             # Distributions allow only peer authentication on the Unix socket.
             endpoints = tuple(sorted(endpoints, key=lambda it: bool(it.path)))
         return [Login(endpoint=it, user=user, password=password) for it in endpoints]
+
+    def consent(self) -> SessionConsent:
+        """Return what the user has stored about ending this store's sessions."""
+        stored = None if self.config.user else self._stored_account()
+        return SessionConsent(
+            setting=self.config.end_sessions,
+            answer=stored.may_end_sessions if stored else None,
+            account=stored.user if stored else self.config.user,
+        )
+
+    def _stored_account(self) -> StoredAccount | None:
+        stored = load_account(self.credentials_dir, self.configured_name or self.service)
+        return stored if stored and stored.type is self.type else None
 
     def administrator_logins(self) -> list[Login]:
         """Return the logins that need no password. There are none if the settings name an account."""
@@ -159,7 +183,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
 
     def how_to_grant(self) -> str:
         """Return the sentence that tells the user how to give the monitor access."""
-        table = f"[checks.datastore.{self.service}]"
+        table = f"[checks.datastore.{self.configured_name or self.service}]"
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
         return (
@@ -197,7 +221,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         if self.type is StoreType.POSTGRES:
             if self.config.address and self.config.user:
                 options += ("-U", self.config.user, "-d", self.config.database)
-            elif self.server and (name := _image_superuser(self.server)):
+            elif self.server and (name := image_superuser(self.server)):
                 options += ("-U", name, "-d", self.config.database)
         elif self.type is StoreType.MYSQL and self.config.address and self.config.user:
             options += ("-u", self.config.user, "-p")
@@ -243,6 +267,7 @@ def locate(
         server=server,
         endpoints=tuple(endpoints),
         credentials_dir=credentials_dir,
+        configured_name=target.configured_name,
     )
 
 
@@ -273,11 +298,5 @@ def _listening_endpoints(server: ServerProcess) -> list[Endpoint]:
     return endpoints[:MAX_ENDPOINTS]
 
 
-def _image_superuser(server: ServerProcess) -> str:
-    """Return the superuser's name if it was chosen with the official image's ``POSTGRES_USER``."""
-    name = re.search(r"(?:^|\0)POSTGRES_USER=([^\0]+)", processes.proc_text(server.pid, "environ"))
-    return name[1] if name else ""
-
-
 def _postgres_superuser(server: ServerProcess) -> str:
-    return _image_superuser(server) or processes.user_name(server) or "postgres"
+    return image_superuser(server) or processes.user_name(server) or "postgres"

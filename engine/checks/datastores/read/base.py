@@ -202,6 +202,16 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         )
         return (status,)
 
+    def unsupported(self, subject: str, reason: str, checks: Sequence[str] = ()) -> CollectorStatus:
+        """Return the status of a capability that the store lacks. ``checks`` cannot run at all without it."""
+        return CollectorStatus(
+            name=f"{subject} of {self.service}",
+            checks=tuple(checks),
+            service=self.service,
+            error=reason,
+            is_unsupported=True,
+        )
+
     def latency(
         self, connection: ConnectionT, access: StoreAccess, context: CheckContext
     ) -> CollectorResult:

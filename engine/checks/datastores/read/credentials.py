@@ -22,6 +22,8 @@ class StoredAccount(msgspec.Struct, frozen=True):
     type: StoreType
     user: str
     password: str
+    may_end_sessions: bool | None = None
+    """The user's answer to that question. None if no answer was stored."""
 
     def __repr__(self) -> str:
         return f"StoredAccount({self.type}, {self.user})"

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.accounts import ACCOUNT_NAME
+from engine.checks.datastores.accounts import ACCOUNT_NAME, rds_signal_statement, signal_statement
 from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, KeyRange
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
@@ -34,7 +34,7 @@ from engine.checks.datastores.replication import REPLICATION, ReplicationLink, R
 from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session, is_backup_program
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals, verb_of
-from engine.checks.model import CheckedObject
+from engine.checks.model import CheckedObject, CollectorStatus
 
 MAX_LOCKS = 5_000
 """Maximum number of locks or lock waits read at a time."""
@@ -43,6 +43,10 @@ MAX_TABLES = 2_000
 _INTEGER_BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 _SERVER_USERS = ("system user", "event_scheduler")
 _SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema')"
+_NO_LOCK_LIST = (
+    "the server does not list them, so a fix can rarely end one. Set performance_schema = ON and "
+    "performance_schema_instrument = 'wait/lock/metadata/sql/mdl=ON', and restart the server"
+)
 
 _SERVER = """
 SELECT @@max_connections AS max_connections, @@global.max_user_connections AS user_limit,
@@ -112,12 +116,18 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         self._links = PacedReading[tuple[ReplicationLink, ...]]((), 30_000, 10_000)
         self._keys = PacedReading[tuple[KeyRange, ...]]((), 300_000, 30_000)
         self._was_read_only = False
+        self._unsupported: tuple[CollectorStatus, ...] = ()
 
     def open(self, access: StoreAccess, login: Login) -> MysqlConnection:
         connection = MysqlConnection(access, login)
         self._right.expire()
         with suppress(StoreError):
             self._right_at_login = mysql_signals.signal_right(connection)
+        self.store = msgspec.structs.replace(self.store, is_rds=connection.is_rds)
+        self._unsupported = ()
+        with suppress(StoreError):
+            if not connection.query(_METADATA_LOCKS):
+                self._unsupported = (self.unsupported("table lock holders", _NO_LOCK_LIST),)
         return connection
 
     def stop_session(self, session: Session, *, end: bool, may_have_writes: bool) -> bool:
@@ -141,7 +151,7 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         schema = "information_schema" if connection.is_mariadb else "performance_schema"
         rows = connection.query(_SERVER.format(schema))
         if not rows:
-            raise StoreError("performance_schema is off. Turn it on")
+            raise StoreError("the server reports no status variables")
         server, status = rows[0], {it["name"]: int(it["value"]) for it in rows}
         is_read_only = server["read_only"] not in ("0", "OFF")
         if is_read_only != self._was_read_only:
@@ -154,6 +164,14 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         started_ms = (server["now"] - status["uptime"]) * 1000
         sessions = read_sessions(connection, started_ms, with_locks=is_scarce)
         limited = {it.user for it in sessions if server["user_limit"] > 0}
+        account = "@".join(f"'{it}'" for it in server["account"].rsplit("@", 1))
+        grant = (
+            rds_signal_statement(account)
+            if connection.is_rds
+            else signal_statement(self.type, account)
+        )
+        consent = access.consent()
+        is_allowed = right and consent.is_given(partial(mysql_signals.was_granted, connection))
         reading = DatabaseReading(
             sessions=tuple(sessions),
             own_limits=tuple(
@@ -167,8 +185,11 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
             writes=WriteState(is_replica, (ReadOnlySetting("read_only"),) * is_read_only),
             replication=ReplicationState(links),
             keys=self._keys.get(context, partial(_read_keys, connection)),
-            right=right,
-            account="@".join(f"'{it}'" for it in server["account"].rsplit("@", 1)),
+            right=right if is_allowed else SignalRight.NONE,
+            account=account,
+            remedy=consent.remedy(
+                access.configured_name or self.service, grant, is_able=bool(right)
+            ),
         )
         if reading.is_notable:
             directory = ClientDirectory(context.services, access.server, access.port)
@@ -180,6 +201,7 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         return CollectorResult(
             (*findings, *latency.findings),
             unavailable=latency.unavailable
+            + self._unsupported
             + self.unavailable([KEYS.id], self._keys.error, self.permission)
             + self.unavailable([REPLICATION.id], self._links.error, self.permission),
         )
@@ -366,9 +388,9 @@ def _read_keys(connection: MysqlConnection) -> tuple[KeyRange, ...]:
         re.search(r"\b(REFERENCES|SELECT|ALL PRIVILEGES)\b.* ON \*\.\*", it) for it in grants
     ):
         raise AccessDeniedError(f"{connection.login.user} lacks REFERENCES on *.*")
-    if not connection.is_mariadb:
-        connection.query("SET SESSION information_schema_stats_expiry = 0")  # The default is a day.
-    upcoming = {(it["db"], it["name"]): it["next"] for it in connection.query(_NEXT_KEYS)}
+    upcoming = {
+        (it["db"], it["name"]): it["next"] for it in connection.query_statistics(_NEXT_KEYS)
+    }
     keys: list[KeyRange] = []
     for it in connection.query(_KEY_COLUMNS) if upcoming else ():
         if (table := (it["db"], it["name"])) in upcoming and it["type"] in _INTEGER_BITS:

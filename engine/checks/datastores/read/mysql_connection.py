@@ -1,5 +1,9 @@
-"""A connection to MySQL or MariaDB with timeouts, through PyMySQL."""
+"""A connection to MySQL or MariaDB with timeouts, through PyMySQL.
 
+A proxy may share the server's session with other clients, so each statement carries its own limits.
+"""
+
+import re
 from contextlib import suppress
 from typing import Any
 
@@ -15,15 +19,19 @@ from engine.checks.datastores.read.access import (
 
 _TOO_MANY_CONNECTIONS = 1040
 _DENIED = frozenset({1044, 1045, 1130, 1142, 1143, 1227, 1698, 1862, 3159})
+_CHANGES_NO_DATA = re.compile(r"SELECT\b|SHOW\b|KILL\b|IF EXISTS \(SELECT\b|CALL mysql\.rds_kill")
+_MARIADB_LIMITS = "SET STATEMENT max_statement_time = 3, lock_wait_timeout = 1 FOR"
+_MYSQL_LIMITS = "/*+ MAX_EXECUTION_TIME(3000) SET_VAR(lock_wait_timeout = 1) */"
 
 
 class MysqlConnection:
-    """One session, which is read-only unless ``may_write`` is set. All methods raise ``StoreError``."""
+    """One session, which changes no data unless ``may_write`` is set. All methods raise ``StoreError``."""
 
     def __init__(self, access: StoreAccess, login: Login, *, may_write: bool = False) -> None:
         import pymysql
 
         self.login = login
+        self._may_write = may_write
         self._errors = (pymysql.Error, OSError, ValueError, RuntimeError)
         context = access.tls_context(login)
         self._connection: Any = pymysql.Connection(
@@ -39,6 +47,9 @@ class MysqlConnection:
             cursorclass=pymysql.cursors.DictCursor,
             defer_connect=True,
         )
+        # PyMySQL sets this only for a Unix socket that it has opened itself. Without it, the
+        # driver encrypts a password that the server expects as it is.
+        self._connection._secure = bool(login.endpoint.path)  # noqa: SLF001
         opened = access.open_socket(login)
         try:
             self._connection.connect(opened)
@@ -46,18 +57,41 @@ class MysqlConnection:
             opened.close()
             raise _store_error(error) from None
         try:
-            ((version,),) = (it.values() for it in self.query("SELECT VERSION()"))
-            self.is_mariadb = "mariadb" in version.lower()
-            timeout = "max_statement_time = 3" if self.is_mariadb else "max_execution_time = 3000"
-            self.query(f"SET SESSION {timeout}, lock_wait_timeout = 1")
-            if not may_write:
-                self.query("SET SESSION TRANSACTION READ ONLY")
+            (server,) = self._run("SELECT VERSION() AS version, @@basedir AS base")
+            self.is_mariadb = "mariadb" in server["version"].lower()
+            self.is_rds = "/rdsdbbin/" in str(server["base"])
+            if may_write:  # Accounts are created on the server's own socket, without a proxy.
+                self._run("SET SESSION lock_wait_timeout = 1")
         except StoreError:
             self.close()
             raise
 
     def query(self, statement: str, *parameters: object) -> list[dict[str, Any]]:
         """Run a statement and return its rows. Parameters are written as ``%s``."""
+        statement = statement.lstrip()
+        if not (self._may_write or _CHANGES_NO_DATA.match(statement)):
+            raise StoreError("the connection is read-only")
+        is_select = statement.startswith("SELECT")
+        if self.is_mariadb and (is_select or statement.startswith("SHOW")):
+            statement = f"{_MARIADB_LIMITS} {statement}"
+        elif is_select:
+            statement = f"SELECT {_MYSQL_LIMITS}{statement.removeprefix('SELECT')}"
+        return self._run(statement, *parameters)
+
+    def query_statistics(self, statement: str) -> list[dict[str, Any]]:
+        """Run a query of table statistics without MySQL's cache, which keeps them for a day."""
+        if self.is_mariadb:
+            return self.query(statement)
+        # No hint sets this variable. The transaction keeps a proxy from sharing the session meanwhile.
+        self._run("START TRANSACTION READ ONLY")
+        try:
+            self._run("SET SESSION information_schema_stats_expiry = 0")
+            return self.query(statement)
+        finally:
+            self._run("SET SESSION information_schema_stats_expiry = DEFAULT")
+            self._run("ROLLBACK")
+
+    def _run(self, statement: str, *parameters: object) -> list[dict[str, Any]]:
         try:
             with self._connection.cursor() as cursor:
                 cursor.execute(statement, parameters or None)
@@ -66,7 +100,7 @@ class MysqlConnection:
             raise _store_error(error) from None
 
     def ping(self) -> None:
-        self.query("SELECT 1")
+        self._run("SELECT 1")
 
     def close(self) -> None:
         with suppress(*self._errors):

@@ -1,7 +1,7 @@
 """The collector for PostgreSQL 12 and later."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from functools import lru_cache, partial
 from pathlib import Path
@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from engine.checks.collector import CheckContext, CollectorResult
+from engine.checks.datastores.accounts import signal_statement
 from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
@@ -22,6 +23,7 @@ from engine.checks.datastores.read.access import (
     Login,
     StoreAccess,
     StoreError,
+    UnsupportedError,
 )
 from engine.checks.datastores.read.base import PacedReading
 from engine.checks.datastores.read.clients import ClientDirectory
@@ -39,7 +41,8 @@ from engine.checks.datastores.replication import (
 from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
-from engine.checks.model import CheckedObject
+from engine.checks.model import CheckedObject, CollectorStatus
+from engine.checks.wording import listed
 
 MAX_WAITERS = 200
 """Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""
@@ -132,6 +135,14 @@ SELECT name, readable, last, maximum FROM (
     WHERE s.seqincrement > 0 AND NOT s.seqcycle AND c.relpersistence = 'p'
     ORDER BY 4 LIMIT {MAX_SEQUENCES}) s (id, name, readable, maximum)) t (name, readable, last, maximum)
 WHERE NOT readable OR last > maximum / 2 ORDER BY readable, last::float / maximum DESC LIMIT 20"""  # noqa: S608
+_OPTIONAL_QUERIES = {
+    _REPLICAS: ("replicas", REPLICATION),
+    _RECEIVER: ("replay lag", REPLICATION),
+    _SLOTS: ("replication slots", SLOT),
+    _ARCHIVER: ("WAL archiving", ARCHIVING),
+    _SEQUENCES: ("sequences", KEYS),
+}
+"""The subject and the check of each query that a server with its own storage, such as Aurora, may reject."""
 
 _masked = lru_cache(maxsize=256)(mask_literals)
 
@@ -161,11 +172,21 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         """The result for each database, least recently read first."""
         self._denied_reads: set[tuple[str, str]] = set()
         """The databases and roles whose login was rejected. Each attempt writes an error to the log."""
+        self._rejected: dict[str, str] = {}
+        """The server's message for each query that it does not support."""
+        self._unserved: set[str] = set()
+        """The databases that the pooler does not serve."""
 
     def open(self, access: StoreAccess, login: Login) -> PostgresConnection:
         _leave_if_stopping(access)
         self._denied_reads.clear()
-        return PostgresConnection(access, login)
+        self._rejected.clear()
+        self._unserved.clear()
+        try:
+            return PostgresConnection(access, login)
+        except UnsupportedError as error:
+            table = f"[checks.datastore.{access.configured_name or self.service}]"
+            raise StoreError(f"{error}. Set database in {table}", error.code) from None
 
     def read(
         self, connection: PostgresConnection, access: StoreAccess, context: CheckContext
@@ -186,11 +207,20 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         sessions = read_sessions(connection)
         usage = ConnectionUsage(1 + sum(it.is_client for it in sessions), limit)
         background = self._background.get(
-            context, partial(_read_background, connection, access.service, is_replica)
+            context,
+            partial(
+                _read_background,
+                partial(self._query_if_supported, connection),
+                access.service,
+                is_replica,
+            ),
         )
         if usage.used < limit - 1 and not is_replica:
             self._sequences.get(context, partial(self._read_keys, connection, access, context.once))
         results = list(self._keys.values())
+        right = SignalRight.ALL if is_superuser else SignalRight(int(may_signal))
+        consent, grant = access.consent(), signal_statement(self.type, account)
+        is_allowed = right and consent.is_given(partial(postgres_signals.was_granted, connection))
         reading = DatabaseReading(
             sessions=tuple(sessions),
             usage=usage,
@@ -198,7 +228,10 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
             replication=background.replication,
             own_limits=background.own_limits,
             keys=tuple(key for it in results if isinstance(it, list) for key in it),
-            right=SignalRight.ALL if is_superuser else SignalRight(int(may_signal)),
+            right=right if is_allowed else SignalRight.NONE,
+            remedy=consent.remedy(
+                access.configured_name or self.service, grant, is_able=bool(right)
+            ),
             account=account,
         )
         if reading.is_notable:
@@ -219,9 +252,30 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         return CollectorResult(
             (*findings, *wraparound_findings(self.store, *background.oldest), *latency.findings),
             unavailable=latency.unavailable
+            + tuple(self._missing_capabilities())
             + self.unavailable([KEYS.id], key_error, "SELECT on all sequences")
             + self.unavailable(slow_checks, self._background.error, self.permission),
         )
+
+    def _query_if_supported(self, connection: PostgresConnection, query: str) -> list[list[Any]]:
+        """Return a query's rows. An optional query that the server lacks has none, and is not sent again."""
+        if query in self._rejected:
+            return []
+        try:
+            return connection.query(query)
+        except UnsupportedError as error:
+            if query not in _OPTIONAL_QUERIES:
+                raise
+            self._rejected[query] = str(error)
+            return []
+
+    def _missing_capabilities(self) -> Iterator[CollectorStatus]:
+        for query, reason in self._rejected.items():
+            subject, check = _OPTIONAL_QUERIES[query]
+            yield self.unsupported(subject, reason, [check.id])
+        if self._unserved:
+            reason = f"the connection pooler does not serve {listed(sorted(self._unserved))}"
+            yield self.unsupported("sequences in other databases", reason)
 
     def stop_session(self, session: Session, *, end: bool, may_have_writes: bool) -> bool:
         with self._signalling(session) as connection:
@@ -255,7 +309,9 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         return self._administrator.get(context, log_in) and self._administrator.error is None
 
     def _read_keys(self, connection: PostgresConnection, access: StoreAccess, once: bool) -> None:
-        may_connect = {it[0]: it[1] for it in connection.query(_DATABASES)}
+        may_connect = {
+            it[0]: it[1] for it in connection.query(_DATABASES) if it[0] not in self._unserved
+        }
         self._keys = {name: it for name, it in self._keys.items() if name in may_connect}
         due = [it for it in may_connect if it not in self._keys] + list(self._keys)
         # Grants on sequences would appear in every dump and break restores on other servers, so the
@@ -272,6 +328,8 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
                     partial(self._read_sequences, name),
                     [it for it in logins if (name, it.user) not in self._denied_reads],
                 )
+            except UnsupportedError:
+                self._unserved.add(name)
             except AccessDeniedError:
                 self._keys[name] = AccessDeniedError(
                     f"{connection.login.user} may not read the sequences in {name}"
@@ -289,7 +347,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
             self._denied_reads.add((database, login.user))
             raise
         with closing(connection):
-            rows = connection.query(_SEQUENCES)
+            rows = self._query_if_supported(connection, _SEQUENCES)
         if not all(readable for _, readable, _, _ in rows):
             raise AccessDeniedError("some sequences are not readable")
         return [
@@ -365,17 +423,18 @@ def _session(row: Sequence[Any]) -> Session:
     )
 
 
-def _read_background(connection: PostgresConnection, service: str, is_replica: bool) -> _Background:
-    links = [ReplicationLink(name, lag_ms) for name, lag_ms in connection.query(_REPLICAS)]
-    if is_replica:
-        ((is_stopped, lag_ms),) = connection.query(_RECEIVER)
+def _read_background(
+    query: Callable[[str], list[list[Any]]], service: str, is_replica: bool
+) -> _Background:
+    links = [ReplicationLink(name, lag_ms) for name, lag_ms in query(_REPLICAS)]
+    for is_stopped, lag_ms in query(_RECEIVER) if is_replica else ():
         stopped = "it is not connected to its primary" if is_stopped else ""
         links.append(ReplicationLink(service, max(0, lag_ms or 0), stopped))
-    slots = tuple((name, max(0, size or 0)) for name, size in connection.query(_SLOTS))
-    unarchived, failures = next(iter(connection.query(_ARCHIVER)), ("", 0))
-    ((database, age),) = connection.query(_OLDEST)
+    slots = tuple((name, max(0, size or 0)) for name, size in query(_SLOTS))
+    unarchived, failures = next(iter(query(_ARCHIVER)), ("", 0))
+    ((database, age),) = query(_OLDEST)
     return _Background(
         ReplicationState(tuple(links), slots, unarchived, failures),
-        tuple((CheckedObject(kind, name), it) for kind, name, it in connection.query(_OWN_LIMITS)),
+        tuple((CheckedObject(kind, name), it) for kind, name, it in query(_OWN_LIMITS)),
         (database, age),
     )

@@ -1,4 +1,8 @@
-"""A connection to PostgreSQL with timeouts, through pg8000."""
+"""A connection to PostgreSQL with timeouts, through pg8000.
+
+A pooler such as PgBouncer gives the server's session to another client after each transaction.
+Every setting is therefore local to the transaction of one statement.
+"""
 
 from contextlib import suppress
 from typing import Any
@@ -10,15 +14,21 @@ from engine.checks.datastores.read.access import (
     StoreAccess,
     StoreError,
     StoreFullError,
+    UnsupportedError,
 )
 
-_SESSION_SETTINGS = (
-    "SET statement_timeout = 3000; SET lock_timeout = 500; "
+_LOCAL_SETTINGS = (
+    "SET LOCAL statement_timeout = 3000; SET LOCAL lock_timeout = 500; "
+    f"SET LOCAL application_name = '{CLIENT_NAME}'; "
     # Otherwise a database's owner could replace the functions that a superuser's session calls.
-    "SET search_path = pg_catalog, pg_temp"
+    "SET LOCAL search_path = pg_catalog, pg_temp"
 )
 _TOO_MANY_CONNECTIONS = "53300"
 _DENIED = ("28000", "28P01", "42501", "3D000")
+_UNSUPPORTED = ("0A000", "42883")
+"""The codes of an unsupported feature and of a missing function."""
+_NOT_POOLED = ("no such database", "bouncer config error")
+"""PgBouncer's messages for a database that it does not serve. The second is for ``auth_type = any``."""
 
 
 class PostgresConnection:
@@ -30,6 +40,7 @@ class PostgresConnection:
         self.login = login
         self._errors = (pg8000.native.Error, OSError, ValueError, KeyError)
         context = access.tls_context(login)
+        is_direct = access.server is not None and not access.config.address
         opened = access.open_socket(login)
         try:
             self._connection: Any = pg8000.native.Connection(
@@ -40,7 +51,8 @@ class PostgresConnection:
                 sock=opened,
                 # None uses TLS if the server offers it, as psql does.
                 ssl_context=context or (False if login.endpoint.path else None),
-                application_name=CLIENT_NAME,
+                # PgBouncer leaves this name in the session for each client that sends none.
+                application_name=CLIENT_NAME if is_direct else None,
                 startup_params={"client_encoding": "UTF8"},
             )
         except AttributeError:
@@ -50,11 +62,6 @@ class PostgresConnection:
         except self._errors as error:
             opened.close()
             raise _store_error(error) from None
-        try:
-            self.execute(_SESSION_SETTINGS)
-        except StoreError:
-            self.close()
-            raise
 
     def query(self, statement: str) -> list[list[Any]]:
         """Run a statement in a read-only transaction and return its rows."""
@@ -63,13 +70,28 @@ class PostgresConnection:
 
     def execute(self, statement: str, **parameters: object) -> list[list[Any]]:
         """Run a statement that may change something. Parameters are written as ``:name``."""
+        if not parameters:
+            # The statements of one message run in one transaction.
+            return self._run(f"{_LOCAL_SETTINGS}; {statement}")
+        # Parameters take several messages, between which a pooler must not switch the session.
+        try:
+            self._run(f"BEGIN; {_LOCAL_SETTINGS}")
+            rows = self._run(statement, **parameters)
+        except StoreError:
+            with suppress(StoreError):
+                self._run("ROLLBACK")
+            raise
+        self._run("COMMIT")
+        return rows
+
+    def _run(self, statement: str, **parameters: object) -> list[list[Any]]:
         try:
             return self._connection.run(statement, **parameters) or []
         except self._errors as error:
             raise _store_error(error) from None
 
     def ping(self) -> None:
-        self.execute("SELECT 1")
+        self._run("SELECT 1")
 
     def close(self) -> None:
         with suppress(*self._errors):
@@ -88,4 +110,7 @@ def _store_error(error: Exception) -> StoreError:
         "CheckMyDatabase",
     ):
         return StoreFullError(message, code)
+    # Aurora rejects pg_current_wal_lsn() with a message about wal_level.
+    if code in _UNSUPPORTED or message.startswith((*_NOT_POOLED, "wal_level must be")):
+        return UnsupportedError(message, code)
     return (AccessDeniedError if code in _DENIED else StoreError)(message, code)

@@ -6,6 +6,7 @@ from engine.checks.datastores.fix_targets import MIN_IDLE_MS
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.sessions import Session
 
+MAX_ROLES = 1_000
 _SAME_SESSION = """
 FROM pg_stat_activity a JOIN unnest(CAST(:ids AS int[]), CAST(:starts AS bigint[]),
     CAST(:names AS text[])) t (pid, started, name) USING (pid)
@@ -20,6 +21,17 @@ _CLOSE_IDLE = f"""
 SELECT pg_terminate_backend(pid) {_SAME_SESSION}
   AND state = 'idle' AND state_change <= now() - interval '{MIN_IDLE_MS} ms'
   AND NOT EXISTS (SELECT FROM pg_locks l WHERE l.pid = a.pid)"""  # noqa: S608 - Only constants.
+# The administrator of a managed server is no superuser, but may create roles and inherits the right.
+_GRANTED = f"""
+SELECT rolname FROM pg_roles WHERE rolcanlogin AND (
+  oid IN (SELECT member FROM pg_auth_members WHERE roleid = 'pg_signal_backend'::regrole)
+  OR NOT (rolsuper OR rolcreaterole) AND pg_has_role(oid, 'pg_signal_backend', 'USAGE'))
+LIMIT {MAX_ROLES}"""  # noqa: S608
+
+
+def was_granted(connection: PostgresConnection, role: str) -> bool:
+    """Check whether ``role`` was given the right to end sessions, and not just all rights."""
+    return [role] in connection.query(_GRANTED)
 
 
 def stop_session(

@@ -37,6 +37,7 @@ class ResourceCollector(Collector):
         self._programs: tuple[processes.ProgramUsage, ...] = ()
         self._programs_due_ms = 0
         self._cpu_percent: int | None = None
+        self._unsupported = tuple(_unsupported())
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the host's load and memory usage, and return the problems that have persisted long enough to report."""
@@ -51,7 +52,7 @@ class ResourceCollector(Collector):
                 *self._kills.evaluate(used, context.now_ms),
                 *processes.top_findings(self._programs),
             ),
-            unavailable=tuple(_unsupported()),
+            unavailable=self._unsupported,
             usage=HostUsage(
                 cpu=self._cpu_percent,
                 memory=round(100 - 100 * used.available_bytes / max(1, used.total_bytes)),
@@ -65,6 +66,9 @@ class ResourceCollector(Collector):
             self._read_load(),
             _read_memory(cgroups.own_cgroups(context.services, "memory")),
         )
+        if not busy.has_pressure:
+            faults = self._rates.of("faults", proc.counters("/proc/vmstat").get("pgmajfault", 0))
+            used = replace(used, major_faults_per_s=faults)
         is_strained = (
             max(busy.cpu.last_10_s, 4 * busy.io.last_10_s) >= load.BUSY_PERCENT
             or busy.load_1_min >= 4 * busy.cores
@@ -125,10 +129,12 @@ def _unsupported() -> Iterator[CollectorStatus]:
             name="I/O pressure",
             checks=(load.IO_PRESSURE.id,),
             error="the kernel does not report pressure (PSI). Boot it with psi=1",
+            is_unsupported=True,
         )
     if not cgroups.are_mounted():
         yield CollectorStatus(
             name="service limits",
             checks=(load.THROTTLED.id, memory.LIMIT.id),
             error=f"no cgroups are mounted at {cgroups.ROOT}",
+            is_unsupported=True,
         )

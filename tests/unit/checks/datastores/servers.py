@@ -98,13 +98,15 @@ class Monitor:
         )
         self.collectors = datastore_collectors(self.services[:1], settings or {}, credentials_dir)
         self.now_ms = 1_000_000
-        self.unavailable = []
+        self.unavailable, self.unsupported = [], []
 
     def run(self, after_s=5, **options):
         self.now_ms += int(after_s * 1000)
         context = CheckContext(now_ms=self.now_ms, services=self.services, **options)
         results = [it.collect(context) for it in self.collectors]
-        self.unavailable = [status for it in results for status in it.unavailable]
+        statuses = [status for it in results for status in it.unavailable]
+        self.unavailable = [status for status in statuses if not status.is_unsupported]
+        self.unsupported = [status for status in statuses if status.is_unsupported]
         return [finding for it in results for finding in it.findings]
 
     def find(self, check, after_s=5, **options):

@@ -1,6 +1,8 @@
 """Monitoring accounts in real servers."""
 
 import argparse
+import os
+import shlex
 import stat
 from contextlib import closing
 
@@ -9,7 +11,9 @@ import pytest
 import redis as driver
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.access import locate
 from engine.checks.datastores.read.credentials import load_account
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.cli.monitoring_accounts import offer_accounts, offer_monitoring_accounts
 from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.discovered import DiscoveredService
@@ -92,3 +96,52 @@ def test_the_manual_script_gives_access_to_a_redis_with_a_password(tmp_path, cap
             assert monitor.find("queue.backlog").value == 1_000
             assert monitor.unavailable == []
         assert all(it["username"] != "incident_commander" for it in admin.acl_log())
+
+
+def test_the_printed_arguments_keep_the_account_of_a_redis_without_a_file(tmp_path, capsys):
+    paths = DataPaths(tmp_path / "data")
+    with redis(tmp_path, "--requirepass", "secret") as (process, _):
+        offer(process, paths, yes=True)
+    arguments = shlex.split(capsys.readouterr().out.splitlines()[-1])
+    with (
+        redis(tmp_path, "--requirepass", "secret", *arguments) as (process, port),
+        closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor,
+    ):
+        monitor.run()
+        assert monitor.unavailable == []
+        with driver.Redis("127.0.0.1", port) as other, pytest.raises(driver.AuthenticationError):
+            other.ping()
+
+
+@pytest.mark.parametrize(
+    ("written", "name", "is_node"),
+    [
+        ("postgresql@15-main", "postgresql-15-main", False),
+        ("postgresql@15-main", "postgresql-15-main", True),
+        ("db", "db", False),
+    ],
+)
+def test_the_account_is_stored_under_the_configured_name(tmp_path, written, name, is_node):
+    file, paths, unit = tmp_path / "site.toml", DataPaths(tmp_path / "data"), "postgresql@15-main"
+    file.write_text(
+        f'[[service]]\nname = "{written}"\n[resources.{name}]\ntype = "systemd"\nunit = "{unit}.service"\n'
+    )
+    resource = {"type": "systemd", "unit": f"{unit}.service"}
+    with postgres() as (process, _):
+        found = [DiscoveredService(name=unit, place="systemd", resource=resource, pid=process.pid)]
+        offer_monitoring_accounts(found, file, paths, argparse.Namespace(yes=True), is_node=is_node)
+        inspected = [ServiceTarget(name=unit, pids=(process.pid,), configured_name=name)]
+        access = locate(unit, StoreType.POSTGRES, DatastoreConfig(), inspected, paths.credentials)
+    assert load_account(paths.credentials, name)
+    assert access.account_logins()
+
+
+def test_the_superuser_of_a_container_is_read_from_its_configuration(tmp_path, monkeypatch):
+    (tmp_path / "docker").write_text("""#!/bin/sh\necho '["A=b","POSTGRES_USER=shop"]'\n""")
+    (tmp_path / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with postgres() as (process, _):
+        services = [ServiceTarget(name="db", pids=(process.pid,), containers=("abc",))]
+        access = locate("db", StoreType.POSTGRES, DatastoreConfig(), services, None)
+        assert [it.user for it in access.administrator_logins()] == ["shop"]
+        assert "-U shop" in access.describe().command()

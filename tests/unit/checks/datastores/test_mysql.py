@@ -70,7 +70,7 @@ def run(connection, *statements):
         return cursor.fetchall()
 
 
-@pytest.fixture(scope="module", params=["ON", "OFF"] if "mariadb" in PROGRAM else ["ON"])
+@pytest.fixture(scope="module", params=["ON", "OFF"])
 def started(request):
     with tempfile.TemporaryDirectory() as name:
         home, port, base = Path(name), free_port(), Path(PROGRAM).parents[1]

@@ -78,8 +78,8 @@ def monitor(server):
         yield monitor
 
 
-def test_a_healthy_server_is_read_without_settings_and_has_no_findings(monitor):
-    assert monitor.run(once=True) == []
+def test_a_healthy_server_is_read_without_settings_and_has_no_problems(monitor):
+    assert [it.check for it in monitor.run(once=True)] == ["database.fix_permission"]
     assert monitor.unavailable == []
 
 
@@ -216,3 +216,20 @@ async def test_the_sessions_tool_shows_new_leaked_transactions_by_client(
     assert "Missing data: db has not been read since then" in leaked
     assert "table lock, behind session " in blocked
     assert "blocks 1 session" in blocked
+
+
+def test_a_function_that_the_server_lacks_is_tried_once_and_costs_one_check(server):
+    replacement = (
+        "CREATE OR REPLACE FUNCTION public.unsupported() RETURNS name LANGUAGE plpgsql IMMUTABLE AS "
+        "$$ BEGIN RAISE feature_not_supported USING MESSAGE = clock_timestamp(); END $$;"
+        "SET allow_system_table_mods = on; ALTER VIEW pg_replication_slots RENAME TO slots;"
+        "CREATE VIEW pg_catalog.pg_replication_slots AS "
+        "SELECT public.unsupported() slot_name, active, restart_lsn FROM slots"
+    )
+    server.client("setup", OWNER.pw_name).run(replacement)
+    with closing(Monitor(server.pid, {"db": DatastoreConfig(database="shop")})) as monitor:
+        monitor.run()
+        (first,) = monitor.unsupported
+        monitor.run(after_s=3_600)
+    assert first.checks == ("postgres.replication_slot",)
+    assert (monitor.unsupported, monitor.unavailable) == ([first], [])

@@ -1,6 +1,7 @@
 """The database fixes against a real PostgreSQL server, with the account that ``connect`` creates."""
 
 import asyncio
+import json
 import threading
 from contextlib import closing, suppress
 
@@ -10,10 +11,12 @@ from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores import fix_targets, locks
+from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.runner import CheckScheduler
 from engine.cli.doctor_databases import database_rights
 from engine.cli.finding import DoctorStatus
 from engine.cli.monitoring_accounts import offer_accounts
+from engine.cli.prompts import TerminalPrompter
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, StopQuery
@@ -151,6 +154,53 @@ def test_without_the_right_the_finding_gives_the_statement(server, fixer):
         fixer.perform(StopQuery("db", session, end_session=True))
     server.admin.run(grant)
     fixer.perform(StopQuery("db", session, end_session=True))
+
+
+@pytest.mark.parametrize("user", ["", OWNER.pw_name])
+def test_an_administrators_login_ends_sessions_only_with_the_setting(server, monkeypatch, user):
+    monkeypatch.setattr(locks, "PILE_UP_MS", 1_000)
+    block(server, "SELECT * FROM issues")
+    with closing(Monitor(server.pid, {"db": DatastoreConfig(user=user)})) as monitor:
+        finding, session = Fixer(monitor).critical(BLOCKED)
+        assert not finding.session.is_permitted
+        assert finding.summary.endswith(f"SELECT pg_terminate_backend({session.name});")
+        assert "end_sessions = true" in monitor.find("database.fix_permission").summary
+        with pytest.raises(ActionRefusedError, match="may not end"):
+            Fixer(monitor).perform(StopQuery("db", session, end_session=True))
+    with closing(
+        Monitor(server.pid, {"db": DatastoreConfig(user=user, end_sessions=True)})
+    ) as monitor:
+        Fixer(monitor).perform(
+            StopQuery("db", Fixer(monitor).critical(BLOCKED)[1], end_session=True)
+        )
+    assert not is_held(server)
+
+
+def may_end_sessions(server, paths, **settings):
+    with closing(Monitor(server.pid, {"db": DatastoreConfig(**settings)}, paths.credentials)) as it:
+        return it.find("database.fix_permission") is None
+
+
+@pytest.mark.usefixtures("fixer")
+@pytest.mark.parametrize("login", ["LOGIN", "PASSWORD 'another'"])
+def test_a_grant_without_a_stored_answer_is_consent_until_it_is_revoked(server, tmp_path, login):
+    paths = DataPaths(tmp_path)
+    stored = json.loads((paths.credentials / "db.json").read_text())
+    assert stored.pop("may_end_sessions") is True
+    (paths.credentials / "db.json").write_text(json.dumps(stored))
+    server.admin.run(f"ALTER ROLE incident_commander {login}")
+    assert may_end_sessions(server, paths)
+    assert not may_end_sessions(server, paths, end_sessions=False)
+    server.admin.run("REVOKE pg_signal_backend FROM incident_commander")
+    assert not may_end_sessions(server, paths)
+
+
+@pytest.mark.usefixtures("fixer")
+def test_a_refusal_overrides_the_grant_of_an_earlier_installation(server, tmp_path, monkeypatch):
+    monkeypatch.setattr(TerminalPrompter, "agreed", lambda _, text, **__: "Grant" not in text)
+    paths = DataPaths(tmp_path / "new")
+    offer_accounts([ServiceTarget(name="db", pids=(server.pid,))], {"db"}, paths, yes=False)
+    assert not may_end_sessions(server, paths)
 
 
 def fill(server):

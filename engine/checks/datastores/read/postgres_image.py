@@ -1,0 +1,44 @@
+"""Finds the superuser's name of a server that runs the official PostgreSQL image."""
+
+import subprocess
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+import msgspec
+
+from engine.checks.datastores.read.processes import ServerProcess, path_in_root, proc_text
+
+DOCKER_TIMEOUT_S = 3.0
+MAX_NAME_CHARS = 63
+"""PostgreSQL's limit for the name of a role."""
+
+
+def image_superuser(server: ServerProcess) -> str:
+    """Return the name that was chosen with ``POSTGRES_USER``, or an empty string."""
+    name = _named_in(proc_text(server.pid, "environ").split("\0"), server.pid)
+    if not name and server.container:
+        # Newer images remove the variable before they start the server.
+        with suppress(OSError, subprocess.SubprocessError, msgspec.DecodeError):
+            return _configured_name(server.container, server.pid)
+    return name
+
+
+@lru_cache(maxsize=64)
+def _configured_name(container: str, pid: int) -> str:
+    argv = ("docker", "inspect", "--format", "{{json .Config.Env}}", container)
+    output = subprocess.check_output(
+        argv, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=DOCKER_TIMEOUT_S
+    )
+    return _named_in(msgspec.json.decode(output, type=list[str]), pid)
+
+
+def _named_in(environment: list[str], pid: int) -> str:
+    variables = dict(it.partition("=")[::2] for it in environment)
+    if file := variables.get("POSTGRES_USER_FILE"):
+        path = Path(path_in_root(pid, file))
+        with suppress(OSError):
+            if path.is_file():
+                with path.open(errors="replace") as opened:
+                    return opened.readline(MAX_NAME_CHARS).strip()
+    return variables.get("POSTGRES_USER", "")
