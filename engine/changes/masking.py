@@ -1,16 +1,21 @@
 """Masks the secrets in configuration files and variables, line by line. No I/O.
 
-In doubt these rules mask too much. They cannot recognise an ordinary word as a password if nothing
-around it, including the file's name, suggests one.
+A value is secret because of its name, its place or its form, or because it is not known to be
+harmless. Diffs and the undo guard apply the same rules. They cannot tell an ordinary word from a
+keyword if nothing around it, including the file's name, suggests a password.
 """
 
 import re
 from collections.abc import Callable, Iterator, Sequence
 
+from engine.changes.harmless_values import unknown_values
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.secret_names import (
+from engine.core.secret_forms import MASK, credentials_in, mask_credentials
+from engine.core.secret_names import (
     SECRET_HINT,
+    holds_credential,
     is_harmless_under_secret_name,
+    is_login,
     is_secret_file,
     is_secret_name,
     looks_random,
@@ -21,7 +26,6 @@ from engine.core.types import ChangeKind
 Redactor = Callable[[str], str]
 """Masks the credentials that have a known form, such as tokens and passwords in URLs, in one line."""
 
-MASK = "<secret>"
 MAX_LINE_CHARS = 2_000
 """A longer line is not shown, which also bounds the time of the patterns."""
 MAX_PROSE_CHARS = 240
@@ -39,7 +43,7 @@ _INLINE_VARIABLE = re.compile(
 )
 _VARIABLE_LIST = re.compile(r"(?i)\s*environment\s*=")
 _KEY = re.compile(r"""\s*(?:- )?["']?[A-Za-z_][\w.-]*["']?(?:\s*=\s*(?=[^=\s])|: +)""")
-_VALUE_KEY = re.compile(r"""(?i)\W*value\b""")
+_VALUE_KEY = re.compile(r"""(?i)\s*<(?:[\w:-]{1,40}value|string)\b|\W*value\b""")
 _HEREDOC = re.compile(r"""<<[<~-]?["']?(\w+)""")
 _QUOTED = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'""")
 _LOGIN_CALL = r"(?i)(?:connect|pdo|mysqli|login)\w*\("
@@ -51,6 +55,7 @@ _POSITIONAL = re.compile(
     r"|^[^:\s]+:(?=\$\w+\$|\{[\w.-]+\}\w)"  # htpasswd
     r"|^secure_link_md5\s|^allow [a-z]\w*:(?![\da-f:/]+;?$)"  # nginx and Monit
     r"|(?<!\S)(?-i:(?:-[uUD]|--user(?:name)?)[ =]\S++ (?:\S++ ){0,8}?-[pPw] )(?![\d:]+(?!\S)|[-/])"
+    r"|^\[[\w.-]+\](?::\d+)? +[^\s:]+:"  # Postfix
     r"|\b(?:echo|printf) (?=.{0,200}-stdin)"
 )
 """The text before a password that has no name, such as an argument of a call or of a command."""
@@ -68,6 +73,10 @@ _BEFORE_HOST = re.compile(
     r"://[^\s/]*$|^\s*(?:upstream|(?:use_|default_)?backend|frontend|listen|server(?: \S+)?|\[program:)\s*$"
 )
 """The text before the name of a host or a section, which may be "auth", or before a URL's credentials."""
+_PUBLIC_HEADER = re.compile(
+    r"""(?i)\s*(?:add_header|header(?: always)? set) ["']?(?:access-control-|cache-control|vary)"""
+)
+"""A response header whose value lists words such as "Authorization" or "private"."""
 _IMAGE_DIGEST = re.compile(r"(@sha256:[0-9a-f]{12})[0-9a-f]{52}\b")
 _RUN = re.compile(r"[A-Za-z0-9]+")
 _DIGEST = re.compile(r"(?<![\w=])([0-9a-f]{12})[0-9a-f]{0,52}(?![\w@])")
@@ -165,14 +174,19 @@ class LineMasker:
             return self._redact(_DIGEST.sub(r"\1", text))
         if self._kind is ChangeKind.PACKAGE:
             return text
-        text = self._redact(_IMAGE_DIGEST.sub(r"\1", text))
-        return text if self._kind is ChangeKind.SCHEMA else _RUN.sub(_mask_random, text)
+        text = self._redact(mask_credentials(_IMAGE_DIGEST.sub(r"\1", text)))
+        if self._kind is ChangeKind.SCHEMA:
+            return text
+        for it in reversed(list(unknown_values(text))):
+            text = f"{text[: it.start()]}{MASK}{text[it.end() :]}"
+        return _RUN.sub(_mask_random, text)
 
 
-def secrets_in(part: Part) -> set[tuple[str, str]]:
+def secrets_in(part: Part, *, only_certain: bool = False) -> set[tuple[str, str]]:
     """Return the name and the unmasked value of each secret in a part. The name may be empty.
 
-    Unlike masking, this leaves out the values that are merely unknown, and the text around a secret.
+    Unlike masking, this leaves out comments, plain words of unknown meaning and the text around a
+    secret. With ``only_certain``, it also leaves out what is merely not known to be harmless.
     """
     lines = part.content.decode(errors="replace").splitlines()
     has_variables = part.format is ContentFormat.VARIABLES
@@ -183,29 +197,41 @@ def secrets_in(part: Part) -> set[tuple[str, str]]:
     found: set[tuple[str, str]] = set()
     for line in lines:
         text = line.strip()
-        if not text.strip(_PUNCTUATION) or text.startswith(("#", ";", "//")):
+        is_comment = (
+            text.startswith(("#", ";", "//")) and "/:_" not in text
+        )  # Not a line of .npmrc.
+        if is_comment or not text.strip(_PUNCTUATION):
             continue
+        variable = _VARIABLE.fullmatch(text) if has_variables else None
         if is_all_secret or line in whole:
             found.add(("", text))
-        elif has_variables and (variable := _VARIABLE.fullmatch(text)):
-            name, value = variable[2], _bare(variable[4])
-            found.update((name, it) for it in _secrets_of_variable(name, value))
+            continue
+        name, value = (variable[2], _bare(variable[4])) if variable else ("", text)
+        if is_secret_name(name) and not may_show_variable(name, value) and not only_certain:
+            found.add((name, value))
+            continue
+        secrets = list(_secrets_of_text(value))
+        secrets += (("", it) for it in credentials_in(text[:MAX_LINE_CHARS]))
+        if variable and (holds_credential(name, value) or (not secrets and is_login(value))):
+            secrets = [("", value)]
+        if only_certain:
+            secrets = [it for it in secrets if it[0] in {"", "://"} or holds_credential(*it)]
         else:
-            found.update(_secrets_of_text(text))
-            runs = _RUN.findall(_DIGEST.sub("", text))
-            found.update(
-                ("", it) for it in runs if len(it) >= MIN_UNNAMED_SECRET and looks_random(it)
-            )
+            secrets += (("", it) for it in _possible_secrets(name, text))
+        found.update((name or inner, it) for inner, it in secrets)
     return found
 
 
-def _secrets_of_variable(name: str, value: str) -> list[str]:
-    if not may_show_variable(name, value) and (
-        is_secret_name(name)
-        or (any(map(looks_random, _RUN.findall(value))) and not _BUILD_NAME.search(name))
-    ):
-        return [value]
-    return [it for _, it in _secrets_of_text(value)]
+def _possible_secrets(variable: str, line: str) -> Iterator[str]:
+    """Yield the values in a line that look generated or are not known to be harmless."""
+    yield from (it[0] for it in unknown_values(mask_credentials(line[:MAX_LINE_CHARS])))
+    if not variable:
+        runs = _RUN.findall(_DIGEST.sub("", line))
+        yield from (it for it in runs if len(it) >= MIN_UNNAMED_SECRET and looks_random(it))
+    elif not _BUILD_NAME.search(variable):
+        value = _bare(line.partition("=")[2])
+        if "://" in value or not may_show_variable(variable, value):
+            yield from filter(looks_random, _RUN.findall(value))
 
 
 def _secrets_of_text(text: str) -> Iterator[tuple[str, str]]:
@@ -260,7 +286,7 @@ def _mask_named(text: str) -> str:
 
 def _named_secret(line: str) -> tuple[str, str, str] | None:
     """Split a line at its first secret: the text up to the name's end, the separator and the rest."""
-    if not SECRET_HINT.search(line := line[:MAX_LINE_CHARS]):
+    if not SECRET_HINT.search(line := line[:MAX_LINE_CHARS]) or _PUBLIC_HEADER.match(line):
         return None
     for name in _NAME.finditer(line):
         if not is_secret_name(name[0]):

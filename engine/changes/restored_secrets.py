@@ -1,4 +1,4 @@
-"""Finds the secrets to which an undo would give an earlier value. No I/O.
+"""Finds the secrets to which an undo would give an earlier value, and those that it would remove. No I/O.
 
 A secret may have been rotated or removed because it leaked, so such an undo needs approval.
 """
@@ -35,6 +35,20 @@ def restored_secrets(current: Part | None, saved: Part | None) -> list[str]:
     if saved.format is ContentFormat.VARIABLES:
         return sorted(it or saved.name for it in lost)
     return [saved.name] if lost else []
+
+
+def removes_credential(current: Part | None, saved: Part | None) -> bool:
+    """Check whether an undo would remove a new password, such as ``requirepass``, without a replacement."""
+    if current is None or current.kind in _WITHOUT_SECRETS | {
+        ChangeKind.HELM,
+        ChangeKind.CERTIFICATE,
+    }:
+        return False
+    if current.format is ContentFormat.SECRET or (saved and saved.content == current.content):
+        return False
+    now = secrets_in(current, only_certain=True)
+    then = secrets_in(saved, only_certain=True) if saved else set[tuple[str, str]]()
+    return len(now) > len(then)
 
 
 def _helm_secrets(release: Part | None) -> dict[str, str]:

@@ -19,6 +19,7 @@ from engine.core.process.priority import normal_priority_hook
 from engine.remediation.orchestrators.docker.logs import docker_logs
 from engine.remediation.orchestrators.kubernetes.logs import kubectl_logs
 from engine.remediation.orchestrators.systemd.logs import journalctl
+from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.logs import LineAssembler
 
 __all__ = [
@@ -50,6 +51,16 @@ SEPARATE_STDERR_TOOLS = frozenset({"kubectl"})
 MAX_STDERR_BYTES = 65_536
 HARMLESS_PREFIXES = (b"Found ", b"Default")
 """Prefixes of kubectl's messages about which pod and container it selected."""
+
+_KNOWN_FAILURES = {
+    b"no such container": "the container does not exist",
+    b"cannot connect to the docker daemon": "the Docker daemon does not respond",
+    b"permission denied while trying to connect": "this user may not use Docker",
+    b"does not support reading": "the container's logging driver does not support reading",
+    b"due to insufficient permissions": "this user may not read the journal",
+    b"no journal files were found": "there is no journal",
+}
+"""The reason for each message that a tool prints among the log's lines, which are never quoted."""
 
 _UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
 """Matches journald's unit fields only, because quotes inside a message are escaped."""
@@ -96,9 +107,9 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
         raise OSError(f"cannot be started: {error.strerror}; check that it is installed") from None
     assert process.stdout is not None
     printed = (
-        process.stdout
+        _LogOutput(process.stdout)
         if process.stderr is None
-        else _SeparateStderr(process.stdout, process.stderr)
+        else _SeparateStderr(_LogOutput(process.stdout), process.stderr)
     )
     try:
         yield printed
@@ -110,10 +121,28 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
             await printed.close()
 
 
+class _LogOutput:
+    """A log's content, in which no line can pass for a tool's message. Truncated logs contain NULs."""
+
+    def __init__(self, stream: asyncio.StreamReader) -> None:
+        self._stream = stream
+
+    async def read(self, most: int) -> bytes:
+        return (await self._stream.read(most)).replace(TOOL_MESSAGE_PREFIX, b" ")
+
+
+def _exit_reason(last_line: bytes) -> str:
+    """Return why a command ended, without any content of the log."""
+    if last_line.startswith(TOOL_MESSAGE_PREFIX):
+        return redact_example(last_line[1:].decode(errors="replace"))[:200]
+    known = (reason for text, reason in _KNOWN_FAILURES.items() if text in last_line.lower())
+    return next(known, "its output has ended" if last_line else "no output")
+
+
 class _SeparateStderr:
     """Stream of a tool's stdout, followed at the end by its last stderr message."""
 
-    def __init__(self, said: asyncio.StreamReader, own: asyncio.StreamReader) -> None:
+    def __init__(self, said: CommandOutput, own: asyncio.StreamReader) -> None:
         self._said = said
         self._own = own
         self._listening = asyncio.create_task(self._last_words())
@@ -170,16 +199,16 @@ class CommandLog:
         since_s, failures = 0, 0
         while True:
             began_s = self._clock.unix_ms() // 1_000
-            last = await self._follow(since_s)
+            reason = await self._follow(since_s)
             ended_s = self._clock.unix_ms() // 1_000
             failures = 0 if ended_s - began_s >= STEADY_S else failures + 1
-            self.trouble = f"{self._argv(0)[0]} exited: {last or 'no output'}"
+            self.trouble = f"{self._argv(0)[0]} exited: {reason}"
             # Resume from the exit time, so that lines logged in the meantime are not lost.
             since_s = ended_s
             await asyncio.sleep(RESTART_DELAYS_S[min(failures, len(RESTART_DELAYS_S) - 1)])
 
     async def _follow(self, since_s: int) -> str:
-        """Buffer the command's output until it exits, then return its last line or the error."""
+        """Buffer the command's output until it exits, then return the reason."""
         lines, last = LineAssembler(), b""
         try:
             async with self._opened(since_s) as printed:
@@ -192,7 +221,7 @@ class CommandLog:
             return str(error)
         finally:
             self.lost += lines.dropped
-        return last.removeprefix(TOOL_MESSAGE_PREFIX)[:200].decode(errors="replace")
+        return _exit_reason(last)
 
     def _take(self, lines: list[bytes]) -> None:
         self._waiting.extend(lines)

@@ -9,6 +9,7 @@ import ipaddress
 import re
 import unicodedata
 
+from engine.core.secret_forms import mask_credentials
 from engine.telemetry.redaction import MAX_CHARACTERS, redact
 
 __all__ = ["printable", "redact_configuration", "redact_example"]
@@ -100,11 +101,7 @@ _RULES = tuple(
         # Credentials in a URL. A password may contain "/", ":" and "@".
         (r"(://[^\s/:@]{0,128}:)(?!\d{1,5}/)\S{1,512}@", rf"\1{SECRET}@"),
         (r"(://[^\s/:@]{0,128}:)\d{1,5}/[^\s/@]{1,128}@(?=[\w.-]+:\d)", rf"\1{SECRET}@"),
-        (r"(?<![^\s\"'=(])([\w.-]{1,64}:)[^\s/]{1,256}@(?!sha\d)(?=[\w.-]+:\d)", rf"\1{SECRET}@"),
         (r"(://)[^\s/:@]{1,512}@", rf"\1{SECRET}@"),
-        (r"(?<![\w.-])([\w.-]{1,64}:)\S{1,256}(@(?:tcp|unix)\()", rf"\1{SECRET}\2"),
-        (r"(jdbc:oracle:\w{1,8}:\w{1,64}/)\S{1,256}@", rf"\1{SECRET}@"),
-        (r"(hooks\.slack\.com/\w{1,20}/|/api/webhooks/|/bot(?=\d+:))[\w/:-]+", rf"\1{SECRET}"),
         # Any query parameter may be a token or something that a visitor typed.
         (r"""((?<=\S)[?&#][\w.\[\]%-]{1,64}=)[^\s&"'<]+""", rf"\1{VALUE}"),
         (
@@ -132,9 +129,6 @@ _RULES = tuple(
             rf"((?<!\S)--?[\w-]{{0,40}}?{_CREDENTIAL_NAME}[ \t]+)(?:{_QUOTED}|[^\s-]\S*)",
             rf"\1{SECRET}",
         ),
-        (r"(\b(?:mysql|mariadb)\w*\b.{0,200}?[ '\"]-p)\S+", rf"\1{SECRET}"),
-        (r"(\b(?:redis-cli.{0,200}? -a|sshpass -p) )\S+", rf"\1{SECRET}"),
-        (r"((?<!\S)(?:-u|--user) ['\"]?[^\s:]{1,64}:)\S+", rf"\1{SECRET}"),
         (r"""(\bAUTH["']?,? )(?!failed|<|called).+""", rf"\1{SECRET}"),
         (
             (
@@ -145,7 +139,6 @@ _RULES = tuple(
         ),
         # Card numbers that ``redact`` leaves because their checksum is wrong, as after a typo.
         (r"(?<![\w.-])[3-6]\d{3}([ -]?)\d{4}\1\d{4}\1\d{3,4}(?![\w-])", "<card>"),
-        (r"\$(?:2[aby]|argon2\w{0,2}|[156y])\$\S{10,}", SECRET),
         (r"(?i)(?<![\w.+-])[\w.+-]{1,64}%40[\w.-]{1,253}\.[a-z]{2,24}", "<mail>"),
         # Rows, keys and parameters that databases and frameworks quote.
         (r"(\bKey \([^\n=]{1,200}\)=)\(.*\)|(\bKey \([^\n=]{1,200}\)=)\(.*", rf"\1\2({VALUE})"),
@@ -199,6 +192,7 @@ def redact_example(text: str) -> str:
     # Hide such colons as NUL, which no rule treats as an assignment. ``printable`` has removed all
     # other NULs.
     text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
+    text = mask_credentials(text)
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
     text = _COLON_BEFORE_PORT.sub("\\1\0", text)

@@ -9,6 +9,8 @@ False positives and false negatives are measured in ``tests/unit/telemetry/test_
 import re
 from collections.abc import Callable
 
+from engine.core.secret_forms import mask_credentials
+
 MAX_CHARACTERS = 16_384
 """Text is truncated to this length before redaction."""
 
@@ -51,7 +53,9 @@ _AUTHORIZATION = re.compile(
 _URL_PASSWORD = re.compile(
     r"(?P<head>\b[a-z][a-z0-9+.-]{1,20}://[^\s/:@\"']{0,128}):(?P<value>[^\s/@\"']{1,256})@"
 )
-_MAIL = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@(?:[A-Za-z0-9-]{1,63}\.)+[A-Za-z]{2,24}\b")
+_MAIL = re.compile(
+    r"(?<![\w.+-])[\w.+-]{1,64}@(?:[A-Za-z0-9-]{1,63}\.)+(?!(?:service|socket|timer)\b)[A-Za-z]{2,24}\b"
+)
 _IBAN = re.compile(r"\b[A-Z]{2}\d{2}(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b")
 _CARD = re.compile(r"(?<![\w.-])\d(?:[ -]?\d){12,18}(?![\w-]|\.\d)")
 _SSN = re.compile(r"(?<![\w-])(?!000|666|9\d\d)\d{3}-(?!00)\d{2}-(?!0000)\d{4}(?![\w-])")
@@ -92,6 +96,7 @@ def redact(text: str) -> str:
         text = _AUTHORIZATION.sub(r"\g<name>\g<scheme> <secret>", text)
     if ":" in text or "=" in text:
         text = _NAMED.sub(_named, text)
+    text = mask_credentials(text)
     if "@" in text:
         text = _MAIL.sub("<mail>", text)
     text = _IBAN.sub(_if(_is_iban, "<account>"), text)

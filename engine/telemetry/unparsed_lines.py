@@ -8,6 +8,7 @@ import re
 from collections import Counter
 from typing import NamedTuple
 
+from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.logs import mask
 from engine.telemetry.redaction import redact
 
@@ -72,7 +73,7 @@ class UnparsedLineTracker:
         count = self._seen[bool(form.setting)]
         what = "dropped" if form.setting else "without a level"
         return (
-            f"{count:,} lines {what}, most of them like “{form.masked}”",
+            f"{count:,} lines {what}, most of them like “{redact_example(form.masked)}”",
             form.setting or self._of_level,
         )
 

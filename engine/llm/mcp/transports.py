@@ -18,6 +18,7 @@ from engine.core.process.supervisor import end
 from engine.llm.mcp import messages
 from engine.llm.mcp.messages import JsonRpcMessage
 from engine.llm.mcp.server_sent_events import SseParser
+from engine.telemetry.log_redaction import redact_example
 
 _INHERITED_VARIABLES = ("PATH", "HOME", "LANG")
 _SESSION, _VERSION = "Mcp-Session-Id", "MCP-Protocol-Version"
@@ -124,7 +125,7 @@ def _last_stderr_line(complaints: IO[bytes]) -> str:
     """Format the last line of a server's stderr, which usually explains why it exited."""
     complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _MAX_ERROR_BYTES))
     lines = complaints.read().decode(errors="replace").strip().splitlines()
-    return f"; its last error line: {lines[-1]}" if lines else ""
+    return f"; its last error line: {redact_example(lines[-1])}" if lines else ""
 
 
 @asynccontextmanager

@@ -8,7 +8,7 @@ MIN_RANDOM_LENGTH = 10
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _SECRET_PART = re.compile(
-    r"passw|passphrase|passcode|secret|token|credential|authoriz|masterauth|apikey|privkey"
+    r"passw|phrase|kennwort|passcode|secret|token|credential|authoriz|masterauth|apikey|privkey"
     r"|basicauth"
 )
 _SECRET_WORD = re.compile(
@@ -16,13 +16,13 @@ _SECRET_WORD = re.compile(
     r"|creds?|otp|totp|nonce|seed|private|licen[cs]e|webhook|community|identified|sessionid"
 )
 SECRET_HINT = re.compile(
-    r"(?i)pass|secret|token|cred|auth|key|pw|salt|psk|pin|pepper|cookie|sig|hmac|jwt|bearer|otp"
+    r"(?i)pass|phrase|kennwort|secret|token|cred|auth|key|pw|salt|psk|pin|pepper|cookie|sig|hmac|jwt|bearer|otp"
     r"|nonce|seed|private|licen|webhook|community|identified|sessionid"
 )
 """A quick test that every secret name passes."""
 _DIRECTIVES = re.compile(
     r"(?:proxy|fastcgi|uwsgi|scgi|grpc|memcached)_?pass(?:_?(?:reverse|match|header))?|\w*bypass"
-    r"|\w+_cache_key|keys_zone|private_?(?:tmp|devices|network|users)|(?:old)?pwd_dir"
+    r"|\w+_cache_key|keys_zone|loadcredential|private_?(?:tmp|devices|network|users)|(?:old)?pwd_dir"
 )
 """Names of servers' settings that contain a secret word but hold no secret."""
 _QUANTITY_WORDS = frozenset(
@@ -124,6 +124,18 @@ _HARMLESS_WORDS = _QUANTITY_WORDS | frozenset(
     ]
 )
 _HARMLESS_PREFIXES = _QUANTITY_WORDS | {"feature", "flag", "lc"}
+_BUILD_WORDS = frozenset(
+    {"image", "sha", "commit", "build", "digest", "checksum", "hash", "ref", "id", "program"}
+)
+_OBJECT_WORDS = frozenset({
+    "after", "alias", "app", "before", "branch", "cache", "chart", "cluster", "dbname", "description",
+    "group", "identifier", "index", "instance", "model", "namespace", "network", "profile",
+    "project", "queues", "requires", "service", "table", "theme", "topic", "volume", "wants",
+})  # fmt: skip
+_IDENTIFIER_WORDS = (_HARMLESS_WORDS | _OBJECT_WORDS) - {"opts", "options", "environment"}
+_TOPIC_WORDS = frozenset({"cookie", "private", "license", "licence", "seed", "signature", "keys"})
+"""Secret words that more often name a feature than hold a credential."""
+_REFERENCE = re.compile(r"(?:Bearer |Basic )?\$(?:[a-z_]+|[A-Z_]+|\{\w+\})")
 _LOGIN = re.compile(r"[\w.-]+(?:/[^\s@/]+@[\w.:/-]+)|(?:admin|root|user)\w*:\S+|(?:.* )?-a \S.*")
 """A user with a password, as Oracle's clients, basic authentication and redis-cli take them."""
 _SWITCH = re.compile(r"(?i)|true|false|yes|no|on|off|none|null|nil|enabled|disabled|[01]|\$\{\w+\}")
@@ -161,6 +173,34 @@ def is_harmless_under_secret_name(name: str, value: str) -> bool:
         _SWITCH.fullmatch(value)
         or (last in _QUANTITY_WORDS and _QUANTITY.fullmatch(value))
         or (last in _LOCATION_WORDS and _PATH.fullmatch(value))
+    )
+
+
+def holds_credential(name: str, value: str) -> bool:
+    """Check whether a setting is itself a credential, unlike ``AUTH_BACKEND`` or ``--password-file``."""
+    words = [it for it in _words(name) if it not in {"base", "hash", "value", "b"}]
+    last = "".join(words[-1:])
+    if last in _TOPIC_WORDS or not (is_secret_name(name) and is_secret_name(last)):
+        return False
+    is_switch = _SWITCH.fullmatch(value.partition(" ")[0].strip("\"'"))
+    return not (is_switch or _PATH.fullmatch(value) or _REFERENCE.fullmatch(value))
+
+
+def announces_identifier(name: str, *, has_colon: bool = False) -> bool:
+    """Check whether the value of ``name`` is the name of something, such as a host, a bucket or a build.
+
+    With a colon, the value of a name such as ``ADMIN_USER`` may also contain the password.
+    """
+    words = _words(name)
+    if _BUILD_WORDS.intersection(words[-1:]) or "checksum" in words:
+        return True
+    return not has_colon and bool(_IDENTIFIER_WORDS.intersection(words[-1:]))
+
+
+def is_login(value: str) -> bool:
+    """Check whether the value of a variable is a user with a password."""
+    return (
+        bool(_LOGIN.fullmatch(value)) and not _ADDRESS.fullmatch(value) and "@sha256:" not in value
     )
 
 
