@@ -3,6 +3,7 @@
 import hashlib
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -17,6 +18,8 @@ from engine.checks.wording import counted, size
 MAX_FILES = 2_000
 """Maximum number of files that one action deletes."""
 MAX_SHOWN_FILES = 8
+MAX_DIRECTORIES = 12
+"""Maximum number of directories from which one action deletes logs. The approval names each."""
 GOAL_SHARE = 0.25
 GOAL_S, USEFUL_S = 1_800, 600
 """A cleanup aims at room for this much further growth, and is useless without room for that much."""
@@ -35,7 +38,7 @@ _ROTATED = re.compile(
 )
 _PROTECTED = re.compile(
     r"audit|backup|archive|binlog|commitlog|ledger|journal|transaction|compliance|security"
-    r"|(?<![a-z])(?:auth|secure|sudo|bak|dumps?|bin|relay|wal|xlog|redo|undo|txn?|aof|oplog)(?![a-z])"
+    r"|(?<![a-z])(?:auth(?:priv|entication|ori[sz]ation)?|sshd?|secure|sudo|bak|dumps?|bin|relay|wal|xlog|redo|undo|txn?|aof|oplog)(?![a-z])"
 )
 _DATA_SIGNATURES = (b"\xfebin", b"SQLite format 3", b"PGDMP", b"REDIS0", b"ZKLG")
 _OPAQUE_SIGNATURES = (b"BZh", b"\x28\xb5\x2f\xfd")
@@ -74,6 +77,8 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
     files: tuple[ListedFile, ...]
     goal_bytes: int
     """The deletion stops when the filesystem has this much free space."""
+    caches: tuple[str, ...] = ()
+    """The directories that are expendable as a whole, with their subdirectories."""
 
     @property
     def size_bytes(self) -> int:
@@ -85,10 +90,10 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
         digest = hashlib.sha256(ascii((self.mount, self.category.value, self.files)).encode())
         lines = [_line(it) for it in self.files[:MAX_SHOWN_FILES]]
         directory = posixpath.commonpath([posixpath.dirname(it.path) for it in self.files] or [""])
-        if len(self.files) > 1:  # The summary comes first, because a notification may be cut short.
-            dates = f"{_date(self.files[0])} to {_date(self.files[-1])}"
-            summary = f"{counted(len(self.files), 'file')} in {_printable(directory)}"
-            lines.insert(0, f"{summary} ({size(self.size_bytes)}, {dates})")
+        if (
+            len(self.files) > 1
+        ):  # The directories come first, because a notification may be cut short.
+            lines[:0] = self._directory_lines()
         if rest := self.files[MAX_SHOWN_FILES:]:
             lines.append(f"and {len(rest):,} more")
         return Cleanup(
@@ -99,6 +104,24 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
             directory=_printable(directory),
             count=len(self.files),
         )
+
+    def _directory_lines(self) -> list[str]:
+        """Return a line for each directory. Hundreds of subdirectories of a cache share one line."""
+        directories = {posixpath.dirname(it.path) for it in self.files}
+        caches = self.caches if len(directories) > MAX_DIRECTORIES else ()
+        groups: dict[str, list[ListedFile]] = {}
+        for file in self.files:
+            above = (
+                f"{it} and its subdirectories"
+                for it in caches
+                if file.path.startswith(posixpath.join(it, ""))
+            )
+            groups.setdefault(next(above, posixpath.dirname(file.path)), []).append(file)
+        return [
+            f"{counted(len(files), 'file')} in {_printable(name)} "
+            f"({size(sum(it.size_bytes for it in files))}, {_date(files[0])} to {_date(files[-1])})"
+            for name, files in groups.items()
+        ]
 
 
 def is_rotated_log(path: str) -> bool:
@@ -135,7 +158,10 @@ def directory_objection(path: str) -> str:
 
 
 def choose_listings(
-    disk: Filesystem, growth_bytes_per_s: float, found: Mapping[Category, Iterable[ListedFile]]
+    disk: Filesystem,
+    growth_bytes_per_s: float,
+    found: Mapping[Category, Iterable[ListedFile]],
+    caches: tuple[str, ...] = (),
 ) -> tuple[Listing, ...]:
     """Select the oldest files that bring a filesystem to its goal, or none if they would not help."""
     total, full_bytes = disk.total_bytes, min(FULL_SHARE * disk.total_bytes, FULL_BYTES)
@@ -144,17 +170,32 @@ def choose_listings(
     listings: list[Listing] = []
     free = disk.free_bytes
     for category in Category:
-        files = _oldest(sorted(found.get(category, ())), goal - free)
+        files = sorted(found.get(category, ()))
+        if category is Category.ROTATED_LOGS:
+            files = _in_largest_directories(files)
+        files = _oldest(files, goal - free)
         if category is Category.BUILD_CACHE:  # Docker can prune any part of its cache.
             files = [it._replace(size_bytes=min(it.size_bytes, goal - free)) for it in files]
         listing = Listing(
-            mount=disk.mount.path, category=category, files=tuple(files), goal_bytes=goal
+            mount=disk.mount.path,
+            category=category,
+            files=tuple(files),
+            goal_bytes=goal,
+            caches=caches,
         )
         if listing.size_bytes >= max(1, full_bytes / 10):
             listings.append(listing)
             free += listing.size_bytes
     useful = max(2 * full_bytes, min(roomy, growth_bytes_per_s * USEFUL_S))
     return tuple(listings) if free >= useful else ()
+
+
+def _in_largest_directories(files: Sequence[ListedFile]) -> list[ListedFile]:
+    sizes = Counter[str]()
+    for it in files:
+        sizes[posixpath.dirname(it.path)] += it.size_bytes
+    largest = dict(sizes.most_common(MAX_DIRECTORIES))
+    return [it for it in files if posixpath.dirname(it.path) in largest]
 
 
 def _oldest(files: Sequence[ListedFile], needed_bytes: int) -> list[ListedFile]:

@@ -1,6 +1,7 @@
 """The handler of ``FreeDiskSpace``, which deletes listed files of the allow-list."""
 
 import asyncio
+import fcntl
 import os
 from collections.abc import Callable
 from contextlib import suppress
@@ -11,6 +12,7 @@ import structlog
 from engine.checks.fix_readings import prune_command, vacuum_command
 from engine.checks.host.cleanup import Category, ListedFile, Listing
 from engine.checks.host.read.expendable import build_cache_bytes
+from engine.checks.host.read.filesystem_identity import FilesystemIdentity
 from engine.checks.host.read.safe_files import open_directory, open_unused
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import counted, size
@@ -27,6 +29,7 @@ MAX_CLEANUPS, CLEANUP_PERIOD_MS = 3, 86_400_000
 """How often one category is deleted from one filesystem within this period."""
 TOOL_TIMEOUT_S = 150.0
 DOCKER_QUERY_S = 20.0
+_BTRFS_IOC_SYNC = 0x9408
 
 log = structlog.get_logger()
 
@@ -35,6 +38,8 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
     """Deletes the files of a listing, oldest first, until the filesystem has enough free space."""
 
     shows_effect = False
+    settle_s = 60.0
+    """btrfs and ZFS report freed space only after a commit, by default within 30 s."""
 
     def __init__(
         self, listing_of: Callable[[bytes], Listing | None], record: Path, clock: Clock
@@ -73,6 +78,7 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
                 deleted = await asyncio.to_thread(_delete, listing)
             if not deleted and not failure:
                 raise ActionRefusedError("all listed files have changed or are in use")
+            await asyncio.to_thread(_commit, listing.mount)
             self._record(listing, deleted, context)
             return failure
 
@@ -113,18 +119,25 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
 def _delete(listing: Listing) -> list[ListedFile]:
     """Delete the files that are unchanged and not open, until the goal is reached."""
     deleted: list[ListedFile] = []
-    device = Path(listing.mount).stat().st_dev
+    disk = FilesystemIdentity(listing.mount)
     # Some filesystems report freed space only later.
     missing_bytes = listing.goal_bytes - _free_bytes(listing.mount)
     for file in listing.files:
         if missing_bytes <= 0:
             break
         with suppress(OSError), open_unused(file) as (directory, descriptor):
-            if os.fstat(descriptor).st_dev == device:
+            if disk.holds(descriptor):
                 os.unlink(Path(file.path).name, dir_fd=directory)
                 deleted.append(file)
                 missing_bytes -= file.size_bytes
     return deleted
+
+
+def _commit(mount: str) -> None:
+    """Make btrfs release the space of deleted files now."""
+    with suppress(OSError), open_directory(mount) as directory:
+        if FilesystemIdentity(mount).btrfs_device:
+            fcntl.ioctl(directory, _BTRFS_IOC_SYNC)
 
 
 async def _vacuum_journal(listing: Listing, context: ActionContext) -> str:

@@ -23,12 +23,15 @@ from engine.checks.host import cleanup
 from engine.checks.host.cleanup import Category, ListedFile, Listing
 from engine.checks.host.disks import Filesystem
 from engine.checks.host.read import proc
+from engine.checks.host.read.filesystem_identity import FilesystemIdentity
+from engine.checks.host.read.rotation import read_policies
 from engine.checks.host.read.safe_files import (
     is_unchanged,
     listed_file,
     open_directory,
     open_unused,
 )
+from engine.checks.host.rotation import RotationPolicy, expiring_copy_of
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -42,6 +45,7 @@ RECHECK_MS, RETRY_MS = 10_000, 60_000
 """How often a listing is compared with the disk, and how often a search without result is repeated."""
 MAX_KEPT_LISTINGS = 16
 BUILD_CACHE_NAME = "Docker's unused build cache"
+CONTAINERD_CONFIG = "/etc/containerd/config.toml"
 _START_BYTES = 4_096
 _MAX_XZ_MEMORY_BYTES = 80 << 20
 _ARCHIVED_JOURNAL = re.compile(
@@ -60,6 +64,8 @@ class AllowList(msgspec.Struct, frozen=True, kw_only=True):
     )
     named: tuple[str, ...] = ()
     """The directories that the user names in the settings."""
+    logrotate: str = "/etc/logrotate.conf"
+    """The configuration that decides which of the rotated logs are expendable."""
 
 
 class _Search(NamedTuple):
@@ -106,7 +112,8 @@ class CleanupFinder:
             found = self._search(mount, context)
         except OSError:
             return ()
-        listings = cleanup.choose_listings(disk, growth_bytes_per_s, found)
+        caches = (*self._allowed.named, *self._allowed.packages)
+        listings = cleanup.choose_listings(disk, growth_bytes_per_s, found, caches)
         readings = tuple(it.reading() for it in listings)
         self._searches[mount] = _Search(is_critical, now_ms, listings, readings)
         current = {it.listing for search in self._searches.values() for it in search.readings}
@@ -119,13 +126,13 @@ class CleanupFinder:
         return readings
 
     def _search(self, mount: str, context: CheckContext) -> dict[Category, list[ListedFile]]:
-        allowed, device = self._allowed, Path(mount).stat().st_dev
+        allowed, policies = self._allowed, read_policies(self._allowed.logrotate)
         before_ns = (context.now_ms - MIN_AGE_MS) * 1_000_000
         logs = (
             it
             for root, it in _walk((*allowed.logs, *_log_directories(context)), mount)
             if cleanup.is_rotated_log(it.path.removeprefix(root))
-            if not _may_be_current(it, context.now_ms) and _is_free(it, is_log=True)
+            if _will_expire(it, policies) and _is_free(it, is_log=True)
         )
         packages = (
             it
@@ -135,12 +142,14 @@ class CleanupFinder:
         named = (
             it
             for _, it in _walk([it for it in allowed.named if not _is_in_store(it)], mount)
-            if it.modified_ns < before_ns and _is_free(it)
+            if it.modified_ns < before_ns
+            and not _may_be_current(it, context.now_ms)
+            and _is_free(it)
         )
         has_docker = any(it.containers for it in context.services)
         found = {
             Category.PACKAGE_CACHE: set(packages),
-            Category.BUILD_CACHE: set(_build_cache(device) if has_docker else ()),
+            Category.BUILD_CACHE: set(_build_cache(mount) if has_docker else ()),
             Category.DIRECTORIES: set(named),
             Category.ROTATED_LOGS: set(logs),
             Category.JOURNAL: set(_journal(allowed.journals, mount)),
@@ -155,7 +164,7 @@ class CleanupFinder:
 
 def _walk(roots: Sequence[str], mount: str) -> Iterator[tuple[str, ListedFile]]:
     """Yield each file below ``roots`` with its root, without following links or entering other mounts."""
-    end_s, seen, device = time.monotonic() + MAX_SEARCH_S, 0, Path(mount).stat().st_dev
+    end_s, seen, disk = time.monotonic() + MAX_SEARCH_S, 0, FilesystemIdentity(mount)
     mounts = proc.mounts_of("self")
     # A bind mount has the same device number, but may be a volume.
     inner = {it.path for it in mounts}
@@ -169,7 +178,7 @@ def _walk(roots: Sequence[str], mount: str) -> Iterator[tuple[str, ListedFile]]:
     while pending and seen < MAX_ENTRIES:
         root, path = pending.popleft()
         with suppress(OSError), open_directory(path) as directory:
-            if os.fstat(directory).st_dev != device or _has_data_marker(directory):
+            if not disk.holds(directory) or _has_data_marker(directory):
                 continue
             with os.scandir(directory) as entries:
                 for entry in entries:
@@ -197,6 +206,14 @@ def _is_in_store(directory: str) -> bool:
     """Check whether a directory is part of a data store, as PostgreSQL's ``pg_wal`` is."""
     markers = cleanup.DATA_MARKERS - {".git", "CURRENT", "dump.rdb"}  # Also found beside caches.
     return any(os.path.lexists(it / name) for it in Path(directory).parents for name in markers)
+
+
+def _will_expire(file: ListedFile, policies: Sequence[RotationPolicy]) -> bool:
+    """Check whether logrotate will delete a file. It leaves the copies of a log that is gone or is a link."""
+    with suppress(OSError):
+        log = expiring_copy_of(file.path, policies)
+        return bool(log) and stat.S_ISREG(os.lstat(log).st_mode)
+    return False
 
 
 def _may_be_current(file: ListedFile, now_ms: int) -> bool:
@@ -269,11 +286,22 @@ def _journal(roots: Sequence[str], mount: str) -> list[ListedFile]:
     return max(journals.values(), key=lambda files: sum(it.size_bytes for it in files), default=[])
 
 
-def _build_cache(device: int) -> list[ListedFile]:
+def _build_cache(mount: str) -> list[ListedFile]:
     with suppress(OSError):
-        if Path(_docker("info", "--format", "{{.DockerRootDir}}").strip()).stat().st_dev == device:
+        if FilesystemIdentity(mount).holds(_layer_directory()):
             return [ListedFile(0, BUILD_CACHE_NAME, build_cache_bytes()[1])]
     return []
+
+
+def _layer_directory() -> str:
+    """Return where Docker keeps layers. With the containerd image store, that is containerd's directory."""
+    root, _, info = _docker("info", "--format", "{{.DockerRootDir}}\n{{json .}}").partition("\n")
+    # A containerd that Docker has started itself keeps its files in Docker's directory.
+    if "io.containerd.snapshotter" not in info or "/docker/containerd/containerd.sock" in info:
+        return root
+    top_level = re.split(r"(?m)^[ \t]*\[", proc.read(CONTAINERD_CONFIG))[0]
+    configured = re.search(r"""(?m)^[ \t]*root *= *["']([^"']+)""", top_level)
+    return configured[1] if configured else "/var/lib/containerd"
 
 
 def build_cache_bytes(timeout_s: float = DOCKER_TIMEOUT_S) -> tuple[int, int]:

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from engine.checks.host.disks import FileUsage
 from engine.checks.host.read import proc
+from engine.checks.host.read.filesystem_identity import FilesystemIdentity
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -41,9 +42,9 @@ class LargeFileFinder:
         elapsed_ms = now_ms - self._searched_ms
         if not 0 <= elapsed_ms < self._pause_ms:
             with suppress(OSError):
-                device = os.stat(root + mount_path).st_dev  # noqa: PTH116
-                walked = _walk(root, mount_path, device, skipped)
-                found = {it.path: it for it in (*walked, *_open(device))}
+                disk = FilesystemIdentity(root + mount_path)
+                walked = _walk(root, mount_path, disk, skipped)
+                found = {it.path: it for it in (*walked, *_open(disk))}
                 largest = heapq.nlargest(MAX_KEPT, found.values(), lambda it: it.size_bytes)
                 self._files = {it.path: self._with_growth(it, elapsed_ms) for it in largest}
             self._searched_ms = now_ms
@@ -56,7 +57,9 @@ class LargeFileFinder:
         return FileUsage(file.path, file.size_bytes, rate, file.held_by)
 
 
-def _walk(root: str, mount_path: str, device: int, skipped: Collection[str]) -> Iterator[FileUsage]:
+def _walk(
+    root: str, mount_path: str, disk: FilesystemIdentity, skipped: Collection[str]
+) -> Iterator[FileUsage]:
     """Yield files breadth first, without following links or leaving the filesystem."""
     end_s, seen = time.monotonic() + MAX_SEARCH_S, 0
     directories = deque([root + mount_path])
@@ -72,18 +75,19 @@ def _walk(root: str, mount_path: str, device: int, skipped: Collection[str]) -> 
                     status = entry.stat(follow_symlinks=False)
                     if stat.S_ISREG(status.st_mode):
                         yield FileUsage(entry.path[len(root) :], status.st_blocks * _BLOCK_BYTES)
-                    elif stat.S_ISDIR(status.st_mode) and status.st_dev == device:
+                    elif stat.S_ISDIR(status.st_mode) and disk.holds(entry.path):
                         directories.append(entry.path)
 
 
-def _open(device: int) -> Iterator[FileUsage]:
-    """Yield the files on ``device`` that any process is writing, including deleted ones."""
+def _open(disk: FilesystemIdentity) -> Iterator[FileUsage]:
+    """Yield the files on ``disk`` that any process is writing, including deleted ones."""
     end_s = time.monotonic() + MAX_SEARCH_S
     for pid in proc.entries("/proc", proc.MAX_PROCESSES):
         if time.monotonic() > end_s:
             return
-        for path, _, status in proc.local_files(pid, proc.written_files(pid)):
-            if status.st_dev == device and stat.S_ISREG(status.st_mode):
+        for path, mount, status in proc.local_files(pid, proc.written_files(pid)):
+            is_subvolume = mount is not None and mount.device == disk.btrfs_device
+            if (is_subvolume or status.st_dev == disk.device) and stat.S_ISREG(status.st_mode):
                 name = "" if status.st_nlink else proc.read(f"/proc/{pid}/comm").strip()
                 holder = name and f"{name}, pid {pid}"
                 size = status.st_blocks * _BLOCK_BYTES

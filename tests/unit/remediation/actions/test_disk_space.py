@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.host.cleanup import is_rotated_log
 from engine.checks.host.disks import Filesystem, Mount
-from engine.checks.host.read import safe_files
+from engine.checks.host.read import expendable, safe_files
 from engine.checks.host.read.disks import DiskCollector
 from engine.checks.host.read.expendable import AllowList, CleanupFinder
 from engine.checks.settings import ChecksConfig
@@ -35,13 +35,20 @@ TOTAL = 2_048 * KIB
 def write(path: Path, days: float = 1, data: bytes = b"a line\n\n" * 16 * KIB) -> Path:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(data)
+    if is_rotated_log(path.name):
+        path.with_name(f"{path.name.partition('.')[0]}.log").touch()
     os.utime(path, (time.time() - days * 86_400,) * 2)
     return path
 
 
 def allow_list(root: Path) -> AllowList:
     logs, journals, packages, named = ((str(root / it),) for it in ("log", "jour", "apt", "cache"))
-    return AllowList(logs=logs, journals=journals, packages=packages, named=named)
+    policy = root.with_name("logrotate.conf")
+    policy.write_text(f"{root}/log/*.log {root}/log/*/*.log {{\nrotate 14\n}}\n")
+    policy.chmod(0o644)
+    return AllowList(
+        logs=logs, journals=journals, packages=packages, named=named, logrotate=str(policy)
+    )
 
 
 def action_for(root: Path, cleanup) -> FreeDiskSpace:
@@ -66,6 +73,10 @@ class Disk:
         self.record = root.with_name("deleted.jsonl")
         self.handler = FreeDiskSpaceHandler(self.finder.listing, self.record, SystemClock())
         self.now_ms, self.capacity = int(time.time() * 1_000) + 7_200_000, 0
+
+    def set_policy(self, *options: str) -> None:
+        lines = (f"{self.root}/log/*.log {{", "rotate 14", *options, "}")
+        self.root.with_name("logrotate.conf").write_text("\n".join(lines))
 
     def used(self) -> int:
         return sum(it.lstat().st_size for it in self.root.rglob("*") if it.is_file())
@@ -179,7 +190,7 @@ def test_a_directory_that_became_a_link_is_not_followed(disk):
     (disk.root / "log").symlink_to(disk.root / "data")
     with pytest.raises(ActionRefusedError, match="changed or are in use"):
         perform(disk.handler, action)
-    assert len(list((disk.root / "data").iterdir())) == 6
+    assert len(list((disk.root / "data").glob("*.log.*"))) == 6
 
 
 def test_a_listing_stays_until_one_of_its_files_changes(disk):
@@ -249,6 +260,15 @@ esac
     assert perform(disk.handler, action) == ""
     assert cache.stat().st_size == 900_000 - 512 * KIB
 
+    docker.write_text(
+        docker.read_text().replace(" ;;", "; echo io.containerd.snapshotter.v1 ;;", 1)
+    )
+    monkeypatch.setattr(expendable, "CONTAINERD_CONFIG", str(tmp_path / "config.toml"))
+    for layers, count in (("/proc", 0), (disk.root, 1)):
+        (tmp_path / "config.toml").write_text(f'root = "{layers}"\n')
+        disk.finder.keep_only(())
+        assert len(disk.plan(services=(ServiceTarget(name="web", containers=("c",)),))) == count
+
 
 @pytest.mark.parametrize(
     "path", ["/", "cache", "/var/lib", "/etc/x", "/var/lib/docker/x", "/a/../b"]
@@ -288,3 +308,33 @@ def test_a_full_tmpfs_is_relieved(tmp_path_factory):
     code = f"import sys, {__name__} as it; it.relieve_a_full_tmpfs(sys.argv[1])"
     directory = tmp_path_factory.mktemp("d")
     subprocess.run(("unshare", "-rm", sys.executable, "-c", code, directory), check=True)
+
+
+def relieve_a_full_btrfs(directory: str) -> None:
+    """Fill and clean a filesystem whose logs are in a mounted subvolume, in a mount namespace."""
+    script = """truncate -s 128M image; mkfs.btrfs -qM image; mkdir disk; mount -o loop image disk || exit 77
+        btrfs subvolume create disk/@log; mkdir disk/log; mount --bind disk/@log disk/log"""
+    if code := subprocess.run(("sh", "-ec", script), cwd=directory, check=False).returncode:
+        sys.exit(code)
+    root = Path(directory, "disk")
+    for it in range(1, 7):
+        write(root / f"log/app.log.{it}", it, b"a line\n\n" * KIB * KIB)
+    subprocess.run(
+        ("sh", "-c", "head -c 128M /dev/zero >log/big; sync -f ."), cwd=root, check=False
+    )
+    collector = DiskCollector(network=False, allowed=allow_list(root))
+    found = collector.collect(CheckContext(now_ms=int(time.time() * 1_000))).findings
+    (finding,) = (it for it in found if it.object.name == str(root))
+    assert "log/big" in str(finding)
+    handler = FreeDiskSpaceHandler(collector.cleanups.listing, root / "record", SystemClock())
+    assert perform(handler, action_for(root, finding.cleanups[0])) == ""
+
+
+@pytest.mark.fleet
+@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("btrfs"), reason="needs root and btrfs")
+def test_a_full_btrfs_is_relieved(tmp_path_factory):
+    code = f"import sys, {__name__} as it; it.relieve_a_full_btrfs(sys.argv[1])"
+    argv = ("unshare", "-m", sys.executable, "-c", code, tmp_path_factory.mktemp("d"))
+    if (status := subprocess.run(argv, check=False).returncode) == 77:
+        pytest.skip("the kernel cannot mount btrfs")
+    assert status == 0
