@@ -12,7 +12,7 @@ from engine.core.secret_names import announces_identifier
 MIN_SECRET_CHARS = 6
 
 _TOKEN = re.compile(r"""[^\s"'`,;=<>(){}\[\]|\\]+""")
-_ASSIGNMENT = re.compile(r"""["']?(?: *=(?![=\s]*$)|:(?!\S))""")
+_ASSIGNMENT = re.compile(r"""["']?(?: *=(?![=\s"',;]*$)|:(?!\S))""")
 _LOCATION = re.compile(
     r"[-+!@^~.:*]{0,3}/.*|(?:[a-z][a-z\d+.-]*:)+/.*"  # A path, or a URL whose credentials are masked.
     r"|@?[*.]{0,2}(?:[a-z\d_-]++[.@])++[a-z]{2,12}(?::[\w-]+)?(?:/.*)?"  # A host, a unit or a file.
@@ -57,6 +57,8 @@ def unknown_values(line: str) -> Iterator[re.Match[str]]:
             yield found
         elif is_name or (not name and word[0].isalpha()) or (word.isupper() and "_" in word):
             name = word
+        elif "user" in name.lower():
+            name = "password"  # A password often follows the name of a user.
 
 
 def _is_harmless(name: str, word: str) -> bool:

@@ -140,6 +140,8 @@ class LineMasker:
             return _printable(line)
         if line.strip() in self._continued:
             key = _VALUE_KEY.match(line)
+            if key and line.startswith(">", key.end()):
+                return f"{_printable(key[0])}>{MASK}"
             return f"{_printable(key[0])}: {MASK}" if key else f"{indent}{MASK}"
         if line in self._assigned and (key := _KEY.match(line)):
             return f"{_printable(key[0])}{MASK}"

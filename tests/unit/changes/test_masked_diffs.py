@@ -122,7 +122,9 @@ def test_a_password_that_does_not_look_random_is_masked_by_its_place(template: s
     assert "correcthorse" not in diff("", template.replace("§", "correcthorse"), form)
 
 
-@pytest.mark.parametrize("piece", ["'", "-u a ", "echo ", "login(", "<a pass=="])
+@pytest.mark.parametrize(
+    "piece", ["'", "-u a ", "echo ", "login(", "<a pass==", "a:", "a.", "$a", "1.", "mysql "]
+)
 def test_masking_takes_little_time_for_repetitive_lines(piece: str) -> None:
     started_s = time.process_time()
     diff("", f"{piece * (1_900 // len(piece))} password=x\n" * 16)

@@ -56,6 +56,7 @@ BY_PLACE = (
 UNNAMED = (
     '"shop" "§"',
     "shop * § *",
+    "user shop §",
     "contrasena: §",
     "<arg>§</arg>",
     "users = [('shop', '§')]",

@@ -44,7 +44,7 @@ _INTEGER_BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigi
 _SERVER_USERS = ("system user", "event_scheduler")
 _SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema')"
 _NO_LOCK_LIST = (
-    "the server does not list them, so a fix can rarely end one. Set performance_schema = ON and "
+    "the server does not list all of them, so some locks are only escalated. Set performance_schema = ON and "
     "performance_schema_instrument = 'wait/lock/metadata/sql/mdl=ON', and restart the server"
 )
 
@@ -127,7 +127,7 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         self._unsupported = ()
         with suppress(StoreError):
             if not connection.query(_METADATA_LOCKS):
-                self._unsupported = (self.unsupported("table lock holders", _NO_LOCK_LIST),)
+                self._unsupported = (self.unsupported("lock holders", _NO_LOCK_LIST),)
         return connection
 
     def stop_session(self, session: Session, *, end: bool, may_have_writes: bool) -> bool:

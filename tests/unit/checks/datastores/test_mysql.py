@@ -88,6 +88,7 @@ def started(request):
             until(lambda: accepts(port) and (home / "socket").exists())
             server = Server(process.pid, port, home)
             server.shows_locks = request.param == "ON"
+            server.shows_row_locks = server.shows_locks or "mariadb" in PROGRAM
             with closing(server.admin):
                 run(server.admin, "CREATE USER app", "GRANT ALL ON shop.* TO app")
                 target = ServiceTarget(name="db", pids=(process.pid,))
@@ -140,7 +141,9 @@ def test_the_session_that_holds_a_lock_is_named(server, monitor, held, waiting):
 
     assert (finding.severity, finding.affected) == (FindingSeverity.CRITICAL, ("web",))
     assert f"session {holder.thread_id()} (web" in finding.summary.lower()
-    assert (finding.object.kind == "session") == (server.shows_locks or "UPDATE" in held)
+    assert (finding.object.kind == "session") == (
+        server.shows_locks or (server.shows_row_locks and "UPDATE" in held)
+    )
     assert "secret" not in repr(finding)
 
 

@@ -49,6 +49,8 @@ def block(server, held, waiting):
 def test_a_session_that_may_have_written_is_ended_only_if_the_plan_says_so(
     server, fixer, held, waiting
 ):
+    if "UPDATE" in waiting and not server.shows_row_locks:
+        pytest.skip("MySQL lists row locks only in performance_schema")
     holder = block(server, held, waiting)
     server.admin.close()  # Where locks are hidden, this session could be the holder too.
     try:
@@ -64,6 +66,8 @@ def test_a_session_that_may_have_written_is_ended_only_if_the_plan_says_so(
 
 
 def test_a_running_query_is_cancelled_and_its_session_stays(server, fixer):
+    if not server.shows_row_locks:
+        pytest.skip("MySQL lists row locks only in performance_schema")
     server.start_waiting("UPDATE posts SET title = SLEEP(600)")
     for _ in range(2):
         server.start_waiting("UPDATE posts SET id = 1")
