@@ -50,7 +50,7 @@ _LOGIN_CALL = r"(?i)(?:connect|pdo|mysqli|login)\w*\("
 _OPEN_LOGIN_CALL = re.compile(rf"{_LOGIN_CALL}[^()]*+$")
 _POSITIONAL = re.compile(
     rf"{_LOGIN_CALL}[^,]{{0,200}}+,"
-    r"|^\s*user \S+ .*?(?=[<>#]\S)|^rename-command \S+ (?!\W*$)"  # Redis
+    r"|^\s*user \S+ .*?(?<= )(?=[<>#]\S)|^rename-command \S+ (?!\W*$)"  # Redis
     r"|^[^:\s]+:(?:\d+|\*):[^:\s]+:[^:\s]+:"  # .pgpass
     r"|^[^:\s]+:(?=\$\w+\$|\{[\w.-]+\}\w)"  # htpasswd
     r"|^secure_link_md5\s|^allow [a-z]\w*:(?![\da-f:/]+;?$)"  # nginx and Monit
