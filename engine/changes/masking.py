@@ -184,11 +184,14 @@ class LineMasker:
         return _RUN.sub(_mask_random, text)
 
 
-def secrets_in(part: Part, *, only_certain: bool = False) -> set[tuple[str, str]]:
+def secrets_in(
+    part: Part, *, only_certain: bool = False, other: Part | None = None
+) -> set[tuple[str, str]]:
     """Return the name and the unmasked value of each secret in a part. The name may be empty.
 
     Unlike masking, this leaves out comments, plain words of unknown meaning and the text around a
     secret. With ``only_certain``, it also leaves out what is merely not known to be harmless.
+    Lines that the version ``other`` also has are not searched, so a small edit of a large file is quick.
     """
     lines = part.content.decode(errors="replace").splitlines()
     has_variables = part.format is ContentFormat.VARIABLES
@@ -196,8 +199,9 @@ def secrets_in(part: Part, *, only_certain: bool = False) -> set[tuple[str, str]
         not has_variables and part.kind is ChangeKind.CONFIG and is_secret_file(part.name)
     )
     whole = {*(lines[it] for it in _continued_secrets(lines)), *_lines_of_secret_sections(lines)}
+    shared = set(other.content.decode(errors="replace").splitlines() if other else ())
     found: set[tuple[str, str]] = set()
-    for line in lines:
+    for line in set(lines) - (shared - whole):
         text = line.strip()
         is_comment = (
             text.startswith(("#", ";", "//")) and "/:_" not in text

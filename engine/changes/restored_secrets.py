@@ -26,12 +26,16 @@ def restored_secrets(current: Part | None, saved: Part | None) -> list[str]:
     if saved.kind is ChangeKind.HELM:
         then, now = _helm_secrets(saved), _helm_secrets(current)
         return [name for name, digest in then.items() if now.get(name) != digest]
-    if saved.format is ContentFormat.SECRET:
+    if _is_opaque(saved):
         return [saved.name]
-    live = secrets_in(current) if current is not None else set[tuple[str, str]]()
+    live = secrets_in(current, other=saved) if current is not None else set[tuple[str, str]]()
     names, values = {name for name, _ in live}, {value for _, value in live}
     # A value that is still in use under another name was only renamed.
-    lost = {name for name, it in secrets_in(saved) - live if name in names or it not in values}
+    lost = {
+        name
+        for name, it in secrets_in(saved, other=current) - live
+        if name in names or it not in values
+    }
     if saved.format is ContentFormat.VARIABLES:
         return sorted(it or saved.name for it in lost)
     return [saved.name] if lost else []
@@ -44,11 +48,20 @@ def removes_credential(current: Part | None, saved: Part | None) -> bool:
         ChangeKind.CERTIFICATE,
     }:
         return False
-    if current.format is ContentFormat.SECRET or (saved and saved.content == current.content):
+    if _is_opaque(current) or (saved and saved.content == current.content):
         return False
-    now = secrets_in(current, only_certain=True)
-    then = secrets_in(saved, only_certain=True) if saved else set[tuple[str, str]]()
+    now = secrets_in(current, only_certain=True, other=saved)
+    then = (
+        secrets_in(saved, only_certain=True, other=current)
+        if saved and now
+        else set[tuple[str, str]]()
+    )
     return len(now) > len(then)
+
+
+def _is_opaque(part: Part) -> bool:
+    """Check whether a part counts as one secret. A binary file may be a key store."""
+    return part.format is ContentFormat.SECRET or b"\0" in part.content
 
 
 def _helm_secrets(release: Part | None) -> dict[str, str]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from engine.changes.observer import Part
+from engine.changes.restored_secrets import removes_credential
 
 BUILD_OUTPUT = "build-output"
 CONTAINER_FILES = "container-files"
@@ -67,6 +68,8 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
         found |= {it for it in {*now, *then} if now.get(it, "") != then.get(it, "")}
         if _widens_access(current, saved):
             found.add(WEAKER_PROTECTION)
+    if removes_credential(current, saved):
+        found.add(WEAKER_PROTECTION)
     return tuple(sorted(found))
 
 

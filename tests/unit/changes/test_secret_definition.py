@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from engine.changes.restored_secrets import removes_credential, restored_secrets
+from engine.changes.undo_risks import WEAKER_PROTECTION, undo_risks
 from engine.core.clock import SystemClock
 from engine.telemetry.log_commands import CommandLog
 from engine.telemetry.log_redaction import redact_example
@@ -133,10 +134,10 @@ def test_a_message_hides_what_a_diff_hides(template):
 
 
 @pytest.mark.parametrize("template", BY_PLACE)
-def test_removing_a_new_password_is_recognised(template):
+def test_removing_a_new_password_needs_approval(template):
     added = version(template, "swordfish")
     assert removes_credential(added, part("", form_of(template)))
-    assert removes_credential(added, None)
+    assert undo_risks(added, None) == (WEAKER_PROTECTION,)
     assert not removes_credential(added, version(template, "plumtree"))
 
 
