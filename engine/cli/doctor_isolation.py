@@ -1,6 +1,10 @@
 """The ``doctor`` checks of an installation by root: are its users separate, and is root's code safe?"""
 
+import grp
+import os
+import pwd
 import stat
+import subprocess
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -8,8 +12,12 @@ from pathlib import Path
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.installed_units import installed_units
+from engine.config.loader import settings_of
+from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.server.isolation.accounts import LOG_GROUPS, WEB, user_name
+from engine.telemetry.log_rotation import current_file
 
 
 def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
@@ -19,6 +27,8 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
     if paths.is_isolated:
         detail = "the engine, the web server and each agent have separate users"
         yield DoctorFinding("isolation", DoctorStatus.OK, detail)
+        with suppress(OSError, KeyError, Malformed):  # Only root can try another user's access.
+            yield from _logs_hidden_from_agents(paths)
     else:
         detail = "the agents and the web server share one user, which can read every agent's key"
         yield DoctorFinding("isolation", DoctorStatus.WARN, detail, f"sudo {COMMAND} admin upgrade")
@@ -26,6 +36,24 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
     with suppress(OSError):
         trusted.append(Path(paths.settings_place.read_text().strip()))
     yield from replaceable_files(trusted)
+
+
+def _logs_hidden_from_agents(paths: DataPaths) -> Iterator[DoctorFinding]:
+    """Report the logs that the engine reads, and so shows as healthy sources, but the agents cannot."""
+    settings, engine = settings_of(paths), pwd.getpwuid(paths.engine.stat().st_uid)
+    groups = os.getgrouplist(engine.pw_name, engine.pw_gid)
+    groups += [it.gr_gid for it in grp.getgrall() if it.gr_name in LOG_GROUPS]
+    agent = pwd.getpwnam(user_name(paths, WEB))  # With these groups, any other user stands for one.
+
+    def can_read(user: pwd.struct_passwd, file: Path) -> bool:
+        argv = ["test", "-r", str(file)]
+        return not subprocess.call(argv, user=user.pw_uid, group=user.pw_gid, extra_groups=groups)
+
+    for file in (current_file(it.path) for it in (settings.log if settings else ()) if it.path):
+        if can_read(engine, file) and not can_read(agent, file):
+            detail = f"the engine can read {file}, but the agents cannot"
+            fix = f"give the group {engine.pw_name} the access that the user {engine.pw_name} has"
+            yield DoctorFinding("isolation", DoctorStatus.MISSING, detail, fix)
 
 
 def replaceable_files(trusted: Iterable[Path]) -> Iterator[DoctorFinding]:
