@@ -368,7 +368,11 @@ class ChangeTracker:
             parts = {slot: it for slot, it in history.parts.items() if slot in slots}
             state = history.find_state(parts) or self._digest("state", before, parts, now_ms)
             is_return = state in history.states
-            is_ours |= is_return and history.has_unfinished_undo
+            # An interrupted undo has only returned parts to versions that they had before.
+            is_ours |= history.has_unfinished_undo and all(
+                any(it.parts.get(slot) == parts.get(slot) for it in history.states.values())
+                for slot in map(slot_of, restorable)
+            )
             history.has_unfinished_undo &= is_ours
             history.enter(state, parts, min(times.values()))
         is_restorable = history.can_restore(before, self._created(history.service))

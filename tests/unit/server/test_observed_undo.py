@@ -27,6 +27,7 @@ from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.host_observers import host_observers
 from engine.telemetry.log_redaction import redact_configuration
+from tests.unit.remediation.actions.test_revert_change import interrupt
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
 
@@ -128,6 +129,9 @@ class Machine:
     async def states(self):
         await asyncio.sleep(0.06)  # File times have steps of up to 10 ms.
         return {it: await self.recorder.current(it) for it in SERVICES}
+
+    async def perform(self, action):
+        return await self._executor.perform(ActionKey(bytes(32), 0), action)
 
     async def undo(self, expected, restored):
         """Undo the change for each service that it affected, as the steps of one plan do."""
@@ -352,3 +356,23 @@ async def test_a_program_added_to_a_file_is_no_part_of_the_program_that_was_alon
 
     edited = await machine.states()
     assert [edited[it] == shared[it] for it in SERVICES] == [True, False]
+
+
+async def test_a_restarted_actuator_finishes_an_interrupted_undo(machine, monkeypatch):
+    healthy, files, before = await machine.states(), machine.files(), machine.targets()[0]
+    machine.link("app/current", "releases/2")
+    machine.write("etc/enabled/plain.conf", "broken\n")
+    action = RevertChange(WEB, Digest(bytes(32)), (await machine.states())[WEB], healthy[WEB])
+    await interrupt(machine, monkeypatch, action)
+    await machine.stop_actuator()
+    await machine.start_actuator()
+    await machine.states()
+
+    report = await machine.perform(action)
+
+    assert (report.outcome, machine.files()) == (OutcomeKind.DONE, files), report.reason
+    assert report.generation.pid not in before.pids
+    records = machine.recorder.stored.tracker.histories[WEB].records
+    assert {it.by for it in records if it.old not in (healthy[WEB], it.new)} == {
+        ChangeInitiator.SWARM
+    }
