@@ -34,6 +34,8 @@ def broker(tmp_path, monkeypatch):
         "distribution.listener.interface = 127.0.0.1\ncollect_statistics_interval = 500\n"
     )
     variables = {
+        # Debian's wrappers in /usr/sbin switch to a user who cannot read the test's directory.
+        "PATH": f"/usr/lib/rabbitmq/bin:{os.environ['PATH']}",
         "HOME": tmp_path,
         "ERL_EPMD_PORT": mapper_port,
         "RABBITMQ_NODENAME": "test@localhost",
