@@ -46,7 +46,7 @@ async def test_a_replaced_agent_stops_publishing_its_vitals(agent: AgentId, tmp_
     process = begun(agent, chronicle, DataPaths(tmp_path / "run").make(), bus)
 
     running = asyncio.create_task(process.run())
-    await until(lambda: replica)
+    await until(lambda: replica and (vitals or agent == COMMUNICATION))
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 
