@@ -1,7 +1,7 @@
 """Selects the executor that carries out fixes: on AWS or on this machine."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager, closing
 from typing import TYPE_CHECKING, Protocol
 
@@ -67,6 +67,11 @@ class RoutingExecutor:
         self._turner = turner
         self._guarded = guarded
         self._workers = workers
+
+    def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
+        """Resume no interrupted action during a freeze. See ``ResumingExecutor``."""
+        if self._guarded is not None:
+            self._guarded.set_freeze_check(is_frozen)
 
     async def prepare(self, incident: str, plan: RemediationPlan) -> str | None:
         """Check the restart of a stuck worker, and save its stacks. See ``PlanGuard``."""

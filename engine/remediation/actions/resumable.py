@@ -18,3 +18,7 @@ class ResumableHandler(ActionHandler[ActionT]):
         Raises:
             ActionRefusedError: The action was reversed completely.
         """
+
+    @abstractmethod
+    def interrupted_state(self, context: ActionContext) -> str:
+        """Describe what an interrupted action has left, or return an empty string if it had finished."""

@@ -46,9 +46,15 @@ from engine.remediation.restore.validation import validate
 
 VALIDATION_TIMEOUT_S = 60.0
 MAX_RESTART_DELAY_MS = 3_600_000
-"""An undo that is resumed later than this restarts nothing, because people will have taken over."""
+"""An undo that is resumed later than this changes nothing, because people will have taken over."""
 _Result = TypeVar("_Result")
 _HOST_KEYS = ("file", "section_file", "link", "checkout", "program")
+_INTERRUPTED_STATES = {
+    Phase.RESTORING: "the files may be partly restored",
+    Phase.ACTIVATING: "any earlier files are restored, but the service may still run the change",
+    Phase.ACTIVATED: "",
+    Phase.REVERSING: "the undo had failed, and the files may be partly restored",
+}
 
 log = structlog.get_logger()
 
@@ -120,6 +126,9 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 return "the undo was interrupted and has no journal, so it may be partly applied"
             if journal.phase is Phase.ACTIVATED:
                 return ""
+            if SystemClock().unix_ms() - journal.started_ms > MAX_RESTART_DELAY_MS:
+                state = _INTERRUPTED_STATES[journal.phase]
+                return f"the undo was interrupted over an hour ago and was not resumed: {state}"
             try:
                 await _to_end(journal.prepare_recovery)
                 changes = await self._remaining_changes(action, journal)
@@ -129,6 +138,11 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 if journal.phase is Phase.REVERSING:
                     return await self._reverse(action, changes, journal, context)
                 return await self._continue(action, changes, journal, context)
+
+    def interrupted_state(self, context: ActionContext) -> str:
+        """Describe how far an interrupted undo had come, according to its journal."""
+        journal = read_journal(self._copies_dir / context.order)
+        return _INTERRUPTED_STATES[journal.phase if journal else Phase.RESTORING]
 
     async def _remaining_changes(
         self, action: RevertChange, journal: UndoJournal
@@ -158,7 +172,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 await _to_end(apply_steps, journal.steps)
                 await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S)
                 journal.enter(Phase.ACTIVATING)
-            failure = await self._activate(action, changes, journal, context)
+            failure = await self._activate(action, changes, context)
         except ActionRefusedError as error:
             if may_be_active:
                 return f"the undo was interrupted and is partly applied: {error}"
@@ -176,14 +190,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         return failure
 
     async def _activate(
-        self,
-        action: RevertChange,
-        changes: Sequence[PartChange],
-        journal: UndoJournal,
-        context: ActionContext,
+        self, action: RevertChange, changes: Sequence[PartChange], context: ActionContext
     ) -> str:
-        if SystemClock().unix_ms() - journal.started_ms > MAX_RESTART_DELAY_MS:
-            return "the undo was interrupted over an hour ago, so restart the service yourself"
         failure, delegated = "", self._delegated(changes)
         for restorer, own in delegated:
             failure = failure or await restorer.restore(action.service, own, context)
@@ -211,7 +219,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             # The service has started in between, and may have loaded files of both states.
             files = [it for it in changes if not it.part.restore.keys().isdisjoint(_HOST_KEYS)]
             try:
-                failure = await self._activate(action, files, journal, context)
+                failure = await self._activate(action, files, context)
             except ActionRefusedError as error:
                 failure = str(error)
             if failure:

@@ -108,6 +108,15 @@ class PlanGuard(Protocol):
         ...
 
 
+@runtime_checkable
+class ResumingExecutor(Protocol):
+    """An executor that continues an interrupted action when it is asked for the outcome."""
+
+    def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
+        """Resume no interrupted action while ``is_frozen`` returns true."""
+        ...
+
+
 class Actuator:
     """The only process that makes changes to the monitored services."""
 
@@ -137,6 +146,8 @@ class Actuator:
         self._verifier = verifier
         self._journal = journal
         self._executor = executor
+        if isinstance(executor, ResumingExecutor):
+            executor.set_freeze_check(lambda: journal.frozen)
         self._reporter = reporter
         self._clock = clock
         self._handling: set[ActionKey] = set()

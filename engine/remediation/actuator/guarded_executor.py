@@ -44,6 +44,11 @@ class GuardedExecutor:
         self._handlers = handlers
         self._reader = reader
         self._store = store
+        self._is_frozen: Callable[[], bool] = lambda: False
+
+    def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
+        """Resume no interrupted action while ``is_frozen`` returns true."""
+        self._is_frozen = is_frozen
 
     async def perform(self, key: ActionKey, action: GuardedAction) -> ExecutorReport:
         """Execute ``action`` if a fresh reading shows that its precondition still holds."""
@@ -81,12 +86,20 @@ class GuardedExecutor:
                 action.service, record.pid, record.start, handler.timeout_s
             )
             if isinstance(handler, ResumableHandler):
-                with self._attributed(handler, action):
-                    report = await self._apply(key, handler, action, handler.resume)
+                report = await self._resume(key, handler, action)
             elif handler.shows_effect and not await _verified(handler, action):
                 report = ExecutorReport(OutcomeKind.DONE)
         self._finish(key, report)
         return report
+
+    async def _resume(
+        self, key: ActionKey, handler: ResumableHandler[Any], action: GuardedAction
+    ) -> ExecutorReport:
+        if self._is_frozen() and (state := handler.interrupted_state(self._context(key, action))):
+            reason = f"the interrupted fix was not resumed, because automation is frozen: {state}"
+            return ExecutorReport(OutcomeKind.UNKNOWN, None, _ledger_text(reason))
+        with self._attributed(handler, action):
+            return await self._apply(key, handler, action, handler.resume)
 
     async def _apply(
         self,

@@ -19,7 +19,7 @@ from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.types import ActedWhilePartitioned, OutcomeKind, Repair, RestartService
-from engine.remediation.actuator.actuator import Reporter
+from engine.remediation.actuator.actuator import Reporter, ResumingExecutor
 from engine.server.nodes.permits import AgentContacts, permitted_restarts
 
 __all__ = ["PartitionedResponder", "SerializedExecutor"]
@@ -45,6 +45,11 @@ class SerializedExecutor:
         """Wrap ``executor``."""
         self._executor = executor
         self._busy: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
+        """Resume no interrupted action during a freeze. See ``ResumingExecutor``."""
+        if isinstance(self._executor, ResumingExecutor):
+            self._executor.set_freeze_check(is_frozen)
 
     async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Perform the action after any running action on its service has finished."""

@@ -21,6 +21,8 @@ from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore import journal
+from engine.server.executors import RoutingExecutor
+from engine.server.nodes.partitioned import SerializedExecutor
 from tests.unit.remediation.restore.trees import commit
 
 APP = ServiceName("app")
@@ -311,6 +313,28 @@ async def test_an_interrupted_undo_is_finished_with_its_restart(site, monkeypatc
 
     assert report.outcome is OutcomeKind.DONE, report.reason
     assert await site.starts(2) == ["one good r1", "one good r1"]
+
+
+@pytest.mark.parametrize("reason", ["frozen", "over an hour ago"])
+async def test_an_undo_is_not_resumed_after_people_have_taken_over(site, monkeypatch, reason):
+    healthy = await site.current(APP)
+    site.deploy("r2")
+    site.conf.write_text("bad\n")
+    await interrupt(site, monkeypatch, action := await site.undo_to(healthy))
+    before = await site.current(APP)
+    if reason == "frozen":
+        on_node = SerializedExecutor(RoutingExecutor({}, guarded=site.executor))
+        on_node.set_freeze_check(lambda: True)
+    else:
+        stored = journal.read_journal(next((site.folder / "replaced").iterdir()))
+        assert stored is not None
+        replace(stored, started_ms=0).enter(stored.phase)
+
+    report = await site.perform(action)
+
+    assert (report.outcome, await site.current(APP)) == (OutcomeKind.UNKNOWN, before)
+    assert reason in report.reason
+    assert report.reason.endswith("partly restored")
 
 
 async def test_a_reversal_restarts_a_service_that_loaded_half_of_the_undo(site, monkeypatch):
