@@ -236,7 +236,12 @@ class _Checkout:
                 f"{path} has privileges that the undo cannot give to other code"
             )
         access = {"uid": owner.uid, "gid": owner.gid, "mode": mode, "attributes": attributes}
-        self._add(path, found, replace(self._plan.stage(source), **access))
+        staged = self._plan.stage(source)
+        if not staged.has_content_of(
+            new
+        ):  # Git's user can swap the file after its owner was checked.
+            raise ActionRefusedError(f"git did not produce the earlier version of {path}")
+        self._add(path, found, replace(staged, **access))
 
     def _directory(self, path: Path) -> Entry:
         """Return a directory, after planning to create it like its parent if it is missing."""
