@@ -19,6 +19,8 @@ def restored_secrets(current: Part | None, saved: Part | None) -> list[str]:
 
     None stands for a part that does not exist.
     """
+    if current and saved and "secrets" in current.restore and "secrets" in saved.restore:
+        return _tracked_files(current, saved)
     if saved is None or saved.kind in _WITHOUT_SECRETS:
         return []
     if current is not None and current.content == saved.content:
@@ -57,6 +59,15 @@ def removes_credential(current: Part | None, saved: Part | None) -> bool:
         else set[tuple[str, str]]()
     )
     return len(now) > len(then)
+
+
+def _tracked_files(current: Part, saved: Part) -> list[str]:
+    """Return the files of a git checkout that would get an earlier secret. A file may have moved."""
+    now: dict[str, list[str]] = json.loads(current.restore["secrets"])
+    then: dict[str, list[str]] = json.loads(saved.restore["secrets"])
+    moved = [it for path in now.keys() - then.keys() for it in now[path]]
+    lost = (path for path, it in then.items() if not set(it).issubset(now.get(path, moved)))
+    return sorted(f"{saved.name}/{it}".encode(errors="replace").decode() for it in lost)
 
 
 def _is_opaque(part: Part) -> bool:

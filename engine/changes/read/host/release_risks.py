@@ -1,6 +1,7 @@
 """Finds what belongs to a release but does not return with it: dependencies and build output."""
 
 import hashlib
+import json
 import os
 import posixpath
 import re
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from engine.changes.host.references import is_within
 from engine.changes.observer import Part
 from engine.changes.read.host import git
+from engine.changes.read.host.tracked_secrets import tracked_secrets
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.undo_risks import BUILD_OUTPUT, LOCKFILES, SUBMODULES, UNCOMPARED_RELEASE
 
@@ -30,8 +32,9 @@ _DEPENDENCY_DIRECTORIES = ("node_modules", "vendor/bundle", "vendor/composer", "
 def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -> Part:
     """Add the risks of an undo to a checkout. git runs once for each commit."""
     commit = part.restore["commit"]
-    if earlier and earlier.content == part.content and "builds" in earlier.restore:
+    if earlier and earlier.content == part.content and "secrets" in earlier.restore:
         fingerprints, builds = earlier.fingerprints, earlier.restore["builds"]
+        secrets = earlier.restore["secrets"]
     elif (rows := git.list_commit(part.name, commit)) is None:
         return replace(part, fingerprints={UNCOMPARED_RELEASE: commit})
     else:
@@ -41,11 +44,16 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
             SUBMODULES: _digest(it for it in files.values() if it.startswith(b"160000")),
         }
         builds = "\n".join(_untracked_builds(list(files)))
+        blobs = {path: it.split()[2].decode() for path, it in files.items() if it[:3] == b"100"}
+        try:
+            secrets = json.dumps(tracked_secrets(part.name, blobs))
+        except OSError:
+            return replace(part, fingerprints={UNCOMPARED_RELEASE: commit})
     directories = (f"{part.name}/{it}" for it in builds.splitlines())
     is_built = any(not name.startswith(".") for it in directories for name in paths.names(it))
     return replace(
         part,
-        restore={**part.restore, "builds": builds},
+        restore={**part.restore, "builds": builds, "secrets": secrets},
         fingerprints=fingerprints,
         replacement_risks=(BUILD_OUTPUT,) if is_built else (),
     )

@@ -8,10 +8,12 @@ from contextlib import closing, suppress
 import pytest
 from msgspec.structs import replace
 
+from engine.changes.restored_secrets import restored_secrets
 from engine.changes.undo_risks import undo_risks
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
+from engine.remediation.restore.plan import UndoPlan
 from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot
 
 pytestmark = needs_git
@@ -148,3 +150,35 @@ async def test_a_reftable_checkout_has_releases(root):
     saved = commit(root, "echo 1 >a")
     await undo(commit(root, "echo 2 >a"), saved)
     assert shell(root, "cat a; git status -sb") == "1\n## main"
+
+
+@pytest.mark.parametrize(
+    ("release", "files"),
+    [
+        ("sed -i s/winter24/summer25/ .env", [".env"]),
+        ("rm .env", [".env"]),
+        ("sed -i s/autumn23/summer25/ shop/settings.py", ["shop/settings.py"]),
+        ("sed -i s/=4/=8/ .env shop/settings.py; echo 2 >shop/passwords.py", []),
+        ("mv .env .env.production", []),
+    ],
+)
+def test_an_earlier_secret_in_a_tracked_file_is_recognised(root, release, files):
+    (root / "shop").mkdir()
+    (root / ".env").write_text("DB_PASSWORD=winter24\nWORKERS=4\n")
+    (root / "shop/settings.py").write_text(
+        "SECRET_KEY = 'autumn23'\nPOOL=4\ntoken = read(tries=4)\n"
+    )
+    saved = commit(root, "echo 1 >shop/passwords.py")
+    assert restored_secrets(commit(root, release), saved) == [f"{root}/{it}" for it in files]
+
+
+async def test_a_file_that_is_swapped_after_the_check_of_its_owner_is_not_used(root, monkeypatch):
+    saved, current = commit(root, "echo 1 >a"), commit(root, "echo 2 >a")
+    stage = UndoPlan.stage
+
+    def swap_and_stage(plan, source):
+        source.write_text("another file")
+        return stage(plan, source)
+
+    monkeypatch.setattr(UndoPlan, "stage", swap_and_stage)
+    await assert_refused(root, current, saved, "did not produce")
