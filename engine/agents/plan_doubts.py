@@ -50,7 +50,7 @@ class RestartDoubt(NamedTuple):
 def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
     """Return why a restart of the suspected service may not help, or None if nothing suggests that."""
     service = suspected.service
-    if window.dead_for(service, now_ms)[0] or window.is_halted(service, now_ms):
+    if _is_down(service, window, now_ms):
         return None
     wait = window.checks.sockets(service, now_ms).waits_for
     if wait is not None and suspected.kind is not FaultKind.LEAK:
@@ -91,8 +91,13 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     if any(it.is_futile for it in doubts) and not guarded.is_guarded(plan):
         return None
     reasons = {it.reason for it in doubts}
+    only_revives = all(
+        isinstance(it, RestartService | RestartReplica)
+        and _is_down(it.service, window, view.now_ms)
+        for it in plan.actions
+    )
     # Drills inject the same fault into the demo shop again and again.
-    if not window.awaits_all and relapsed_incidents(machine, view.incident):
+    if not (only_revives or window.awaits_all) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
     if machine.law.fold >= 5:
         return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
@@ -105,6 +110,11 @@ def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
         return False  # A person decides on a requested plan.
     own = with_approval_reasons(plan, view)
     return own is None or bool(own.approval_reasons and not plan.approval_reasons)
+
+
+def _is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the process is dead or halted, so that a restart interrupts nothing."""
+    return bool(window.dead_for(service, now_ms)[0]) or window.is_halted(service, now_ms)
 
 
 def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from engine.agents.scope import joined_subjects
-from engine.consensus.cluster.approval_reasons import describe_approval_reason
+from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -241,6 +241,16 @@ def _build_failure(
         stage = NotificationStage.PEOPLE if stage is NotificationStage.MENDING else stage
     if (advice := manual_advice(incident, council)) is not None:
         activity, step = f"is waiting for an operator: {advice[0]}", capitalize_first(advice[1])
+    has_returned = bool(relapsed_incidents(council, incident))
+    # Drills inject the same fault into the demo shop again and again.
+    if has_returned and not (window is not None and window.awaits_all):
+        if (returned := describe_approval_reason(FAULT_RETURNED)) not in activity:
+            activity += f"; {returned}"
+        if stage is NotificationStage.MENDING and _is_fixed_unattended(incident):
+            # No request for approval has paged anybody.
+            stage = NotificationStage.PEOPLE
+            service = account.suspects[0].service if account.suspects else incident.subject
+            step = f"Check the log of {service} for why the fault has returned after its fix"
     joined = joined_subjects(incident, council)
     more = f" (and {len(joined)} more service{'s' if len(joined) > 1 else ''})" if joined else ""
     facts = [
@@ -293,9 +303,16 @@ def _build_failure(
         severity=account.severity,
         never_pages=never_pages(incident, council),
         symptoms=current_symptoms(incident, council, window, now_ms) if window is not None else (),
-        has_returned=bool(relapsed_incidents(council, incident)),
+        has_returned=has_returned,
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
     )
+
+
+def _is_fixed_unattended(incident: IncidentLifecycleState) -> bool:
+    """Check whether a fix for ``incident`` was certified, and no person has approved any."""
+    proposals = (it for attempt in incident.attempts for it in attempt.proposals.values())
+    is_certified = any(it.certificate is not None for it in incident.attempts)
+    return is_certified and all(it.approval is None for it in proposals)
 
 
 def _fault_key(account: IncidentSummary) -> str:

@@ -130,19 +130,30 @@ def test_a_fix_earns_trust_only_after_it_has_lasted() -> None:
     assert site.council.mode(plan) is Policy.AUTO
 
 
-def test_a_fault_that_returns_pages_and_costs_its_fix_the_trust() -> None:
+def test_a_second_crash_is_restarted_pages_once_and_costs_the_trust() -> None:
     site, grouper = Site(fleet=replace(FLEET, earns_trust=True)), NotificationGrouper()
     record = site.council.records["web restart-service"] = ActionTrackRecord(helped=5)
     site.kill(WEB)
     restart_and_heal(site).run(120, step_s=4)
     site.processes[WEB] = replace(site.processes[WEB], alive=False)
-    assert plan_for_approval(site).approval_reasons == ("fault-returned",)
+    run_until(site, IncidentStatus.CERTIFIED, 60)
     page = notification(site, grouper)
     assert page.is_open_page
     assert any("has returned" in it.words for it in page.facts)
-    site.harness.approve()
-    restart_and_heal(site).run(40, step_s=2)
+    restart_and_heal(site).run(1)
+    later = notification(site, grouper)
+    assert (later.stage, later.revision, later.asked) == (page.stage, page.revision, page.asked)
+    site.run(40, step_s=2)
     assert record == ActionTrackRecord(helped=0, failed=1)
+
+
+def test_a_fault_that_returns_in_a_running_process_needs_approval() -> None:
+    site = failing_site()
+    findings = site.findings
+    restart_and_heal(site).failed = ()
+    site.run(120, step_s=4)
+    site.failing_per_s, site.failed, site.findings = 5, (CART,), findings
+    assert plan_for_approval(site).approval_reasons == ("fault-returned",)
 
 
 def test_a_service_that_is_blamed_by_elimination_needs_approval() -> None:
