@@ -253,7 +253,7 @@ def _about_brief(before: IncidentRow | None, now: IncidentRow) -> list[tuple[str
 
 def _ended(incident: IncidentRow) -> str:
     seconds = (incident.closed_ms - incident.opened_ms) / 1000
-    return f"{incident.key}: {status_label(incident.status)}, {seconds:.1f} s after it was opened"
+    return f"{incident.key}: {status_label(incident.shown_status)}, {seconds:.1f} s after it was opened"
 
 
 class EventLineFormatter:

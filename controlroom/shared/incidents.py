@@ -42,7 +42,7 @@ def brief_of(row: IncidentRow) -> IncidentBrief:
     affected = ", ".join(row.blast_radius) or "no other service"
     return IncidentBrief(
         headline=row.title,
-        state=status_label(row.status).capitalize(),
+        state=status_label(row.shown_status).capitalize(),
         cause=cause_text(row),
         evidence=(finding.statement,) if finding and finding.statement != row.cause else (),
         what_changed=row.what_changed or (),

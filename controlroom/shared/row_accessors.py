@@ -10,6 +10,7 @@ from typing import NamedTuple
 from engine.core.types import AssessmentVerdict
 from engine.stream.labels import DRIFT_NOT_CHECKED
 from engine.stream.state import (
+    UNVERIFIED_STATUS,
     DeployRow,
     DrillRow,
     Health,
@@ -94,6 +95,8 @@ def accepts(entry: TimelineEntry) -> bool:
 
 def closed_as_resolved(entry: TimelineEntry) -> bool:
     """Check whether a timeline entry closes an incident because the services are healthy again."""
+    if entry.text == UNVERIFIED_STATUS:
+        return False
     # Older engines lack the column, but the text is the status.
     return entry.kind == "closed" and (entry.outcome or entry.text) in _RESOLVED_STATUSES
 

@@ -167,7 +167,7 @@ def _idle(state: ScreenState) -> Caption:
         return Caption(
             incident_label(incident),
             cut(headline_of(incident), 60),
-            f"{status_label(incident.status)}; {words}",
+            f"{status_label(incident.shown_status)}; {words}",
             BAD,
             SERVICE,
         )
@@ -233,7 +233,7 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
             title = (
                 "The incident is resolved"
                 if good
-                else f"Closed: {cut(status_label(entry.text), 40)}"
+                else f"Closed: {cut(status_label(entry.text).removeprefix('closed, '), 40)}"
             )
             told = f"{status_label(words)}, {since_s:.1f} s after the first agent detected it"
             return Caption("CLOSED", title, told, OK if good else WARN)

@@ -168,7 +168,9 @@ def _no_incident_rows(state: ScreenState) -> list[Row]:
 
 
 def _status(row: IncidentRow) -> tuple[str, Colour]:
-    word = cut(status_label(row.status), 20)
+    word = cut(status_label(row.shown_status), 20)
+    if row.is_unverified:
+        return f"? {word}", WARN
     if row.status in ("recovered", "subsided", "unfounded", "ended by itself or by people"):
         return f"✓ {word}", OK
     if row.status in ("handed over", "taken over", "only observed"):

@@ -307,7 +307,7 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
         began = f"{datetime.fromtimestamp(row.opened_ms / 1_000).astimezone():%Y-%m-%d %H:%M:%S}"
         severity = SEVERITY_NAMES.get(row.severity, "-")
         cells.append(
-            (row.key, began, took, severity, status_label(row.status), row.title, row.done)
+            (row.key, began, took, severity, status_label(row.shown_status), row.title, row.done)
         )
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
     return [

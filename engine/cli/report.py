@@ -184,7 +184,7 @@ def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tup
         yield "observed", words
     for words in account.said:
         yield "responders", words
-    yield "outcome" if account.closed_ms else "status", status_label(account.status)
+    yield "outcome" if account.closed_ms else "status", status_label(account.shown_status)
 
 
 def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:

@@ -4,7 +4,7 @@ The values are stored, signed or streamed, so their spelling never changes. Tran
 they are shown to people. A value without a label is shown unchanged.
 """
 
-from engine.stream.state import PROBE_SOURCE, TimelineEntry
+from engine.stream.state import PROBE_SOURCE, UNVERIFIED_STATUS, TimelineEntry
 
 PHASE_NO_CONTACT = "not heard"
 """The streamed phase of an agent that has sent no heartbeat."""
@@ -22,12 +22,17 @@ _STATUS_LABELS = {
     "handed over": "escalated",
     "only observed": "observe only",
     "recovered": "resolved",
+    UNVERIFIED_STATUS: "closed, not verified",
     "subsided": "self-resolved",
     "unfounded": "false alarm",
     "ended by people": "closed manually",
     "ended by itself or by people": "resolved externally",
 }
-_CLOSING_LABELS = {"subsided": "without a fix", "ended by people": "by an operator"}
+_CLOSING_LABELS = {
+    "subsided": "without a fix",
+    "ended by people": "by an operator",
+    UNVERIFIED_STATUS: UNVERIFIED_STATUS,
+}
 _EVENT_LABELS = {
     "opened": "detected",
     "corroborated": "confirmed",

@@ -9,7 +9,7 @@ from engine.core.types import FaultKind
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.recording import Progress, StreamRecording
-from engine.stream.state import StreamRow
+from engine.stream.state import UNVERIFIED_STATUS, StreamRow
 
 NOTHING_DONE = "no automatic fix"
 """Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
@@ -60,6 +60,13 @@ class PastIncident(StreamRow, frozen=True):
     """Whether the incident only records a manual action, and the agents confirmed no failure."""
     orchestrator_finding: str = ""
     """The problem that Kubernetes or Docker shows for the suspected service, with its object first."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
+
+    @property
+    def shown_status(self) -> str:
+        """The status for people, in which an unverified closure is not a resolution."""
+        return UNVERIFIED_STATUS if self.is_unverified else self.status
 
     @property
     def done(self) -> str:

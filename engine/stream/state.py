@@ -17,6 +17,8 @@ from engine.stream.findings import ShownFinding, statement_of
 
 PROBE_SOURCE = "promise to users"
 """Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
+UNVERIFIED_STATUS = "recovery not verified"
+"""What people see instead of the stored status of an incident that closed without evidence."""
 CHECK_SOURCE_PREFIX = "check "
 """The start of the keys in ``ScreenState.sources`` that stand for direct checks which cannot run."""
 
@@ -197,6 +199,13 @@ class IncidentRow(StreamRow, frozen=True):
     """The entry of ``ScreenState.notices`` that asks to approve this plan. Null if there is none."""
     undo: tuple[FixStep, ...] | None = None
     """The steps that an undo of this plan would run now. Empty if none; null if not reported."""
+    is_unverified: bool | None = None
+    """Whether the incident was closed without evidence of a recovery. Null if not reported."""
+
+    @property
+    def shown_status(self) -> str:
+        """The status for people, in which an unverified closure is not a resolution."""
+        return UNVERIFIED_STATUS if self.is_unverified else self.status
 
 
 class LedgerRow(StreamRow, frozen=True):

@@ -55,14 +55,14 @@ def past_lines(
 def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     began = datetime.fromtimestamp(row.opened_ms / 1_000, UTC).astimezone(zone)
     took = format_short_duration(row.closed_ms - row.opened_ms) if row.closed_ms else "open"
-    role = TextRole.OK if row.status in _RESOLVED_STATUSES else TextRole.BROKEN
+    role = TextRole.OK if row.shown_status in _RESOLVED_STATUSES else TextRole.BROKEN
     return {
         "#": TextSpan(clean(row.number)),
         "sev": TextSpan(SEVERITY_NAMES.get(row.severity, "–"), TextRole.STRONG),
         "started": TextSpan(f"{began:%b %d %H:%M}", TextRole.DIM),
         "duration": TextSpan(took),
         "status": TextSpan(
-            f"{'●' if role is TextRole.OK else '■'} {clean(status_label(row.status))}", role
+            f"{'●' if role is TextRole.OK else '■'} {clean(status_label(row.shown_status))}", role
         ),
         "title": TextSpan(clean(row.title), TextRole.STRONG),
         "fix": TextSpan(clean(row.done), TextRole.PLAIN if row.repair else TextRole.DIM),
@@ -149,7 +149,8 @@ def now_span(store: ScreenStore) -> TextSpan:
     if incident is None or incident.closed_ms:
         return TextSpan("now: ● no incident", TextRole.OK)
     return TextSpan(
-        f"now: ✖ {clean(incident.title)} ({clean(status_label(incident.status))})", TextRole.BROKEN
+        f"now: ✖ {clean(incident.title)} ({clean(status_label(incident.shown_status))})",
+        TextRole.BROKEN,
     )
 
 

@@ -16,7 +16,7 @@ from controlroom.console.draw.text import (
 from controlroom.shared.row_accessors import verdict_of
 from engine.stream.event_kinds import CONSENSUS_KINDS
 from engine.stream.labels import author_label, event_label, event_text
-from engine.stream.state import TimelineEntry
+from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
 
 WIDE = 74
 """Minimum width at which the event kind and the author get their own columns."""
@@ -60,6 +60,8 @@ _VERDICTS = {
 
 def mark_of(entry: TimelineEntry) -> tuple[str, TextRole]:
     """Return the symbol and the text style for an entry of the incident's timeline."""
+    if entry.kind == "closed" and entry.text == UNVERIFIED_STATUS:
+        return "■", TextRole.WARN
     if entry.kind == "assessed":
         return _VERDICTS.get(verdict_of(entry), ("·", TextRole.DIM))
     return _MARKS.get(entry.kind, ("·", TextRole.DIM))

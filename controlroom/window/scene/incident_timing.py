@@ -110,7 +110,7 @@ def compute_incident_timing(t_s: float, state: ScreenState) -> IncidentTiming | 
         service=_suspect(state),
         opened_s=row.opened_ms / 1000 + shift,
         closed_s=row.closed_ms / 1000 + shift if row.closed_ms else NEVER,
-        recovered=row.status == "recovered",
+        recovered=row.shown_status == "recovered",
         words=words,
         members=swarm.n if swarm is not None else len(state.agents),
         accepts=row.accepts,

@@ -119,7 +119,7 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
             broke = describe_failure(row.service, FaultKind(row.kind), row.told)
         yield PromptEvidence(
             row.number,
-            f"{ago} ago: {broke}; {_describe_fix(row)}; status: {describe_status(row.status)}",
+            f"{ago} ago: {broke}; {_describe_fix(row)}; status: {describe_status(row.shown_status)}",
         )
 
 
@@ -144,11 +144,11 @@ def _incident_evidence(
 
     if told.ended_ms:
         ago = format_elapsed(now_ms - told.ended_ms)
-        over = f"the incident ended {ago} ago; status: {describe_status(told.status)}"
+        over = f"the incident ended {ago} ago; status: {describe_status(told.shown_status)}"
     else:
         over = (
             f"the incident has been open for {format_elapsed(now_ms - told.began_ms)}; "
-            f"status: {describe_status(told.status)}"
+            f"status: {describe_status(told.shown_status)}"
         )
     yield PromptEvidence(number, f"{over}. {_describe_impact(told)}")
     if told.cause.suspect is None:

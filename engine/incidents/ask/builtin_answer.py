@@ -473,7 +473,7 @@ class _AnswerBuilder:
         for row in rows if len(rows) > 1 else ():
             since = format_short_time(row.opened_ms, self._zone, self._known.now_ms)
             yield Statement(
-                f"{row.title}, since {since}: {describe_status(row.status)}", (row.number,)
+                f"{row.title}, since {since}: {describe_status(row.shown_status)}", (row.number,)
             )
 
     # --- the selected incident --------------------------------------------------------------------
@@ -615,7 +615,7 @@ class _AnswerBuilder:
     def _in_short(self, row: PastIncident) -> Statement:
         at = format_short_time(row.opened_ms, self._zone, self._known.now_ms)
         return Statement(
-            f"{at} {row.title}: {describe_status(row.status)}, {row.done}", (row.number,)
+            f"{at} {row.title}: {describe_status(row.shown_status)}, {row.done}", (row.number,)
         )
 
     def _runbooks(self) -> Iterator[Statement]:

@@ -301,6 +301,10 @@ def answer_incident_count(
     named = [it.title for it in sorted(rows, key=lambda it: it.opened_ms)]
     count = f"{len(rows)} incidents" if len(rows) > 1 else "1 incident"
     over = over if len(rows) > 1 else not_over if lasting else "resolved"
+    if unverified := sum(it.is_unverified for it in rows):
+        share = f"{unverified} of them " if len(rows) > 1 else ""
+        closed = f"{share}closed without a verified recovery"
+        over = f"{over}, {closed}" if lasting else closed
     return f"{count}{about_it}{when}, {over}{_list_newest(named)}."
 
 

@@ -214,7 +214,7 @@ def _sanitize_value(found: object) -> object:
 def _line(it: PastIncident) -> str:
     began = datetime.fromtimestamp(it.opened_ms / 1_000, UTC)
     done = it.done
-    return f"{it.key}  {began:%Y-%m-%d %H:%M:%SZ}  {describe_status(it.status)}  {it.title}  {done}"
+    return f"{it.key}  {began:%Y-%m-%d %H:%M:%SZ}  {describe_status(it.shown_status)}  {it.title}  {done}"
 
 
 def select_incident(rows: Sequence[PastIncident], wanted: str) -> PastIncident:

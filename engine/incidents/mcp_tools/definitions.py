@@ -185,7 +185,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
 def resources(looking: ToolBackend) -> Sequence[McpResource]:
     """Return the newest incidents as MCP resources."""
     return [
-        McpResource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {describe_status(it.status)}")
+        McpResource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {describe_status(it.shown_status)}")
         for it in looking.newest()[:MAX_RESOURCES]
     ]
 

@@ -25,7 +25,7 @@ _AUTOMATIC_STATUSES = frozenset(
 def format_evidence(told: Postmortem) -> list[str]:
     """Return lines that list an incident's suspected and ruled-out causes with their evidence."""
     cause = told.cause
-    lines = [f"{told.incident}, {describe_status(told.status)}: {told.summary}"]
+    lines = [f"{told.incident}, {describe_status(told.shown_status)}: {told.summary}"]
     if cause.suspect is None:
         lines.append("The agents did not find the cause.")
     else:
@@ -35,7 +35,7 @@ def format_evidence(told: Postmortem) -> list[str]:
     for it in cause.ruled_out:
         lines += _suspect(it, "ruled out")
     lines += [
-        f"earlier incident: {it.key}, {describe_status(it.status)}: {it.repair or NOTHING_DONE}"
+        f"earlier incident: {it.key}, {describe_status(it.shown_status)}: {it.repair or NOTHING_DONE}"
         for it in told.alike
     ]
     first, last = told.entries
@@ -56,7 +56,7 @@ def suggested_commands(told: Postmortem) -> list[str]:
     """Return the commands that an operator could run for an incident. Nothing is executed."""
     lines = [
         (
-            f"{told.incident}, {describe_status(told.status)}. Only a person may run these "
+            f"{told.incident}, {describe_status(told.shown_status)}. Only a person may run these "
             "commands, after reading them:"
         )
     ]

@@ -35,6 +35,8 @@ class Incident(msgspec.Struct, frozen=True):
     """From 1 (highest) to 4, or 0 if no severity is known."""
     declared_by: str = ""
     """The operator who declared the incident. Empty if the agents opened it."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
 
 
 class IncidentListResult(msgspec.Struct, frozen=True):
@@ -88,6 +90,7 @@ def _incident(it: PastIncident) -> Incident:
         it.what_changed,
         it.severity,
         it.declared_by,
+        it.is_unverified,
     )
 
 

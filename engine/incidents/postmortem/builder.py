@@ -8,7 +8,9 @@ from msgspec.structs import replace
 from engine.agents.recovery import is_external_caller
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
 from engine.core.types import (
     AssessmentVerdict,
@@ -118,6 +120,7 @@ def build_postmortem(
         cluster=gathered.council.cluster.hex(),
         title=describe_problem(account),
         status=incident.status,
+        is_unverified=account.is_unverified,
         summary=summary_text(account, noticed),
         began_ms=began_ms,
         ended_ms=gathered.closed_ms,
@@ -406,6 +409,9 @@ def _similar_incidents(
         EarlierIncident(
             key=it.incident,
             status=it.status,
+            is_unverified=has_recovery_status(
+                gathered.council, it.incident, RecoveryStatus.UNVERIFIED
+            ),
             repair=", ".join(f"{repair} {service}" for service, repair, _ in it.repairs),
             helped=any(helped for _, _, helped in it.repairs),
         )

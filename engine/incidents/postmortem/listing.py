@@ -56,6 +56,7 @@ def row_of(
         key=incident.key,
         title=describe_problem(account),
         status=incident.status,
+        is_unverified=account.is_unverified,
         opened_ms=opened_ms,
         closed_ms=closed_ms,
         service=best.service if best is not None else "",

@@ -12,7 +12,7 @@ from engine.notify.summary.model import IncidentSummary
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.opinions import ModelOpinion
-from engine.stream.state import TimelineEntry
+from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
 from engine.telemetry.log_examples import LogExample
 
 FORMAT = 1
@@ -148,6 +148,13 @@ class EarlierIncident(PostmortemPart, frozen=True, kw_only=True):
     status: str
     repair: str
     helped: bool
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
+
+    @property
+    def shown_status(self) -> str:
+        """The status for people, in which an unverified closure is not a resolution."""
+        return UNVERIFIED_STATUS if self.is_unverified else self.status
 
 
 class ActionItem(PostmortemPart, frozen=True, kw_only=True):
@@ -232,3 +239,10 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """The blamed and the other recent changes with their masked diffs, or None without a change log."""
     opinion: ModelOpinion | None = None
     """A model's investigation of the incident. Always None in what an LLM receives."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
+
+    @property
+    def shown_status(self) -> str:
+        """The status for people, in which an unverified closure is not a resolution."""
+        return UNVERIFIED_STATUS if self.is_unverified else self.status

@@ -114,12 +114,7 @@ class PostmortemSections:
         told, said = self._told, self.texts()
         rows = [
             ("incident", told.incident),
-            (
-                "status",
-                _state(told)
-                if told.account and told.account.is_unverified
-                else describe_status(told.status),
-            ),
+            ("status", describe_status(told.shown_status)),
             ("severity", SEVERITY_NAMES.get(told.severity, "")),
             ("declared by", told.declared_by),
             ("runbook", told.runbook),
@@ -282,7 +277,10 @@ class PostmortemSections:
             yield Paragraph("Earlier incidents with the same cause:")
             yield ListBlock(
                 tuple(
-                    (f"{it.key}, {describe_status(it.status)}: {it.repair or NOTHING_DONE}", "")
+                    (
+                        f"{it.key}, {describe_status(it.shown_status)}: {it.repair or NOTHING_DONE}",
+                        "",
+                    )
                     for it in alike
                 )
             )

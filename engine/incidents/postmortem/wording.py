@@ -12,6 +12,7 @@ from engine.notify.summary.findings import CHECKS_BY_TITLE
 from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
 from engine.notify.summary.phrases import describe_action, describe_anomaly
 from engine.notify.summary.phrases import join_with_and as join_with_and
+from engine.stream.state import UNVERIFIED_STATUS
 
 STATUS_NAMES: dict[str, str] = {
     IncidentStatus.CLAIMED: "Triggered (unconfirmed)",
@@ -24,6 +25,7 @@ STATUS_NAMES: dict[str, str] = {
     IncidentStatus.UNFOUNDED: "Resolved (false alarm)",
     IncidentStatus.ENDED: "Resolved (closed by an operator)",
     IncidentStatus.UNAIDED: "Resolved (by itself or manually)",
+    UNVERIFIED_STATUS: "Closed, recovery not verified",
 }
 """Display names of the stored incident statuses. All others are steps of a triggered incident."""
 

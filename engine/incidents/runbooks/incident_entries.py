@@ -27,7 +27,7 @@ def entries_of(incidents: Iterable[PastIncident]) -> list[SearchEntry]:
 
 
 def _incident(it: PastIncident) -> SearchEntry:
-    done = f"{status_label(it.status)}: {it.done}"
+    done = f"{status_label(it.shown_status)}: {it.done}"
     return SearchEntry(
         source=SearchEntrySource.INCIDENT,
         key=it.key,
@@ -56,7 +56,7 @@ def _pattern(service: str, kind: str, them: Sequence[PastIncident]) -> SearchEnt
     since = datetime.fromtimestamp(them[0].opened_ms / 1_000, UTC)
     outcomes: dict[str, list[bool]] = {}
     for it in them:
-        outcomes.setdefault(it.repair or NOTHING_DONE, []).append(it.status == "recovered")
+        outcomes.setdefault(it.repair or NOTHING_DONE, []).append(it.shown_status == "recovered")
     helped = "; ".join(
         f"{repair}: resolved {sum(them)} of {len(them)} times" for repair, them in outcomes.items()
     )

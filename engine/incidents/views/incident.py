@@ -145,6 +145,7 @@ def incident_row(
         key=incident.key,
         title=with_joined(describe_problem(account), incident, council),
         status=incident.status,
+        is_unverified=account.is_unverified,
         version=incident.version,
         attempt=incident.attempt.number,
         opened_ms=story.opened_ms.get(incident.key, 0),

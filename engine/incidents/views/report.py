@@ -11,7 +11,9 @@ import msgspec
 
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.entry_times import Timestamp
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.consensus.state_machine.voting import has_passed
 from engine.core.types import AutomationFrozen, AutomationUnfrozen, IncidentKey, Repair, RollBack
@@ -20,6 +22,7 @@ from engine.incidents.views.incident import title_of
 from engine.incidents.views.operation_text import describe
 from engine.notify.summary.actions import completed_actions, failed_actions
 from engine.remediation.resources.bindings import Binding
+from engine.stream.state import UNVERIFIED_STATUS
 
 MAX_OPERATOR_NOTES = 8
 """Maximum number of operator commands and notes kept per incident."""
@@ -61,11 +64,18 @@ class IncidentReportRow(msgspec.Struct):
     """Whether the swarm tried to act and failed."""
     times_observed: bool = True
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+    is_unverified: bool = False
+    """Whether the incident was closed without evidence of a recovery."""
+
+    @property
+    def shown_status(self) -> str:
+        """The status for people, in which an unverified closure is not a resolution."""
+        return UNVERIFIED_STATUS if self.is_unverified else self.status
 
     @property
     def fits(self) -> bool | None:
-        """Whether the swarm's own fix resolved the incident. None if it did not act or the incident is open."""
-        if not self.done or not self.closed_ms:
+        """Whether the swarm's own fix resolved the incident. None if it did not act or the result is unknown."""
+        if not self.done or not self.closed_ms or self.is_unverified:
             return None
         return self.status is IncidentStatus.RECOVERED
 
@@ -95,6 +105,9 @@ class IncidentReportBuilder:
             if account is None:
                 account = self.found[incident.key] = IncidentReportRow(incident.key, received_ms)
             self._tell(account, incident, it, received_ms)
+            account.is_unverified = incident.status.is_closed and has_recovery_status(
+                self._council, incident.key, RecoveryStatus.UNVERIFIED
+            )
         for incident in self._council.open_incidents:
             self._see(self.found.get(incident.key), incident)
 

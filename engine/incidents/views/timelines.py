@@ -47,7 +47,7 @@ from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of
 from engine.remediation.resources.bindings import Binding
-from engine.stream.state import LedgerRow, TimelineEntry
+from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 
 MAX_ENTRIES = 200
@@ -424,7 +424,7 @@ class IncidentTimelines:
             case "closed" if has_recovery_status(
                 self._council, incident.key, RecoveryStatus.UNVERIFIED
             ):
-                return "recovery not verified"
+                return UNVERIFIED_STATUS
             case "undoing":
                 return "the undo has started"
             case "handed over" if happening.note == _NO_PLAN:

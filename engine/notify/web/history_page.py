@@ -91,7 +91,7 @@ def _incident(it: PastIncident, zone: tzinfo | None) -> str:
     lasted = f", lasted {_duration(it.closed_ms - it.opened_ms)}" if it.closed_ms else ""
     return (
         f'<a class="entry" href="{incident_url(it.key)}"><p class="meta">{severity_badge(it.severity)}'
-        f'<span class="badge {"unknown" if it.closed_ms else "warn"}">{text(status_label(it.status))}'
+        f'<span class="badge {"unknown" if it.closed_ms else "warn"}">{text(status_label(it.shown_status))}'
         f"</span><span>#{text(it.number)} · {format_time(it.opened_ms, zone, '%b %d, %H:%M %Z')}{lasted}"
         f"</span></p><b>{text(capitalize_first(it.title))}</b><small>{text(it.done)}</small></a>"
     )

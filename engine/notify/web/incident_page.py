@@ -80,7 +80,7 @@ def brief_of(row: IncidentRow) -> IncidentBrief:
     """Return an incident's brief. For a recording made before briefs existed, use the row's texts."""
     return row.brief or IncidentBrief(
         row.title,
-        capitalize_first(status_label(row.status)),
+        capitalize_first(status_label(row.shown_status)),
         cause=row.cause or "",
         what_changed=row.what_changed or (),
         fix=(FixStep(row.plan),) if row.plan else (),

@@ -200,7 +200,7 @@ class Site:
         sheet = self._sheets.find(opened.message)
         if sheet is None or sheet.message.is_over:
             return IncidentPageResponse(
-                409, render_notice_page("Nothing was changed", "The incident is already resolved.")
+                409, render_notice_page("Nothing was changed", "The incident is already closed.")
             )
         answer = _parse_response_form(asked.form, opened)
         if answer is None:

@@ -11,11 +11,14 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import ActionTrackRecord
 from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
+from engine.incidents.postmortem.listing import row_of
+from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.views.alarms import escalation_alarms
 from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage
+from engine.stream.labels import status_label
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
@@ -78,6 +81,10 @@ def test_without_requests_an_incident_closes_as_unverified_and_never_pages() -> 
     assert notification(site, grouper).state == "Closed, recovery not verified"
     assert effect(site) is FixEffect.UNVERIFIED
     assert not site.council.probation
+    row = row_of(site.incidents[0], 1, site.now_ms, council=site.council)
+    assert (row.status, row.is_unverified) == ("recovered", True)
+    assert status_label(row.shown_status) == "closed, not verified"
+    assert describe_status(row.shown_status) == "Closed, recovery not verified"
 
 
 def test_a_late_request_that_fails_ends_the_wait() -> None:
