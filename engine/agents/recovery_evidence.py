@@ -2,13 +2,17 @@
 
 from collections.abc import Iterator
 
+from engine.agents.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.agents.incident_findings import MAX_DETECTION_MS, IncidentFindings
+from engine.agents.recovery import ALARM_PERMILLE
 from engine.agents.scope import is_user_facing, other_scopes, scope_of
 from engine.agents.stopwatch import Now
+from engine.agents.sustained_anomalies import onsets_ms
 from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.probation import relapsed_incidents
-from engine.core.types import IncidentKey, ServiceName, SignalKind
+from engine.core.types import IncidentKey, ServiceName, SignalId, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
 
 PROBATION_MS = 900_000
@@ -30,6 +34,10 @@ class RecoveryEvidence:
         """For each service whose newest calls failed, when they did. This outlasts the window."""
         self._unchecked: set[IncidentKey] = set()
         """The incidents with a finding that expired because its check could not run."""
+        self._logged_ms: dict[ServiceName, int] = {}
+        """For each service whose log alone opened an incident, when it last logged the fault."""
+        self._served_ms: dict[ServiceName, int] = {}
+        """When a request or probe of each of those services last succeeded."""
         self._probation_ms: dict[IncidentKey, int] = {}
 
     def update(self, now_ms: int) -> None:
@@ -49,6 +57,9 @@ class RecoveryEvidence:
             ]
             for it in incidents
         }
+        logged = {name for it in incidents for name in self._logging_services(it)}
+        self._logged_ms = {it: self._last_logged_fault_ms(it, now_ms) for it in logged}
+        self._served_ms = {it: self._last_success_ms(it, now_ms) for it in logged}
         expired = {key for key, found in self._findings.expired.items() if found}
         self._unchecked = (self._unchecked | expired) & called.keys()
 
@@ -63,6 +74,10 @@ class RecoveryEvidence:
     def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         """Check whether something that failed has since shown neither failures nor a recovery."""
         is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
+        is_silent |= any(
+            self._served_ms.get(it, 0) <= self._logged_ms.get(it, 0)
+            for it in self._logging_services(incident)
+        )
         return is_silent or incident.key in self._unchecked
 
     def lasting_fixes(self, now: Now) -> list[IncidentKey]:
@@ -88,6 +103,48 @@ class RecoveryEvidence:
         for it in failed:
             if it.service in services and now_ms - it.idle_ms >= onset_ms - MAX_DETECTION_MS:
                 yield now_ms - it.idle_ms
+
+    def _logging_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
+        """Return the services whose logs opened ``incident``, unless it has other evidence too."""
+        signals = [
+            it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE
+        ]
+        if any(it.kind is not SignalKind.LOGS for it in signals):
+            return set()
+        is_checked = incident_cause(self._machine, incident).finding is not None
+        return set() if is_checked else {it.service for it in signals}
+
+    def _last_logged_fault_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when ``service`` last logged a known cause, or an error as part of a spike."""
+        window, known_ms = self._window, self._logged_ms.get(service, now_ms)
+        is_sustained = SignalId(service, SignalKind.LOGS) in onsets_ms(window, now_ms)
+        spike = own_error_spike(window, service, now_ms)
+        times = (
+            window.last_logged_ms(service, it.template) or known_ms
+            for it in window.logs(service, known_ms, now_ms)
+            if it.cause
+            or (spike is not None and it.template == spike.template)
+            or (is_sustained and it.level in ERROR_LEVELS)
+        )
+        return max(times, default=known_ms)
+
+    def _last_success_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when a health check, call or logged request of ``service`` last succeeded, or 0."""
+        window, since_ms = self._window, now_ms - WINDOW_MS
+        calls = (
+            step.begin_ms - series.lag_ms
+            for link, series in window.links.items()
+            if link[1] == service
+            for step in series.steps(0, now_ms)
+            if step.counts.requests > 2 * step.counts.errors
+        )
+        requests = (
+            it.from_ms
+            for it in window.checks.requests.since(since_ms)
+            if service in (it.service, it.target) and it.requests > 2 * it.failed
+        )
+        _, healthy = window.health_ms(service)
+        return max((self._served_ms.get(service, 0), *healthy, *calls, *requests))
 
     def _called_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
         """Return the services whose failed calls, in traces or request metrics, opened ``incident``."""

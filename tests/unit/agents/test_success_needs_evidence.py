@@ -10,7 +10,7 @@ from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import ActionTrackRecord
-from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
+from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan, ServiceName
 from engine.incidents.postmortem.listing import row_of
 from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.views.alarms import escalation_alarms
@@ -23,7 +23,7 @@ from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkO
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS
-from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, Site
+from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, WORKER, Site
 from tests.unit.agents.test_incident_endings import log
 from tests.unit.agents.test_manual_actions import execute_restart, run_until
 from tests.unit.agents.test_old_evidence import WORKER_TIMEOUT
@@ -85,6 +85,22 @@ def test_without_requests_an_incident_closes_as_unverified_and_never_pages() -> 
     assert (row.status, row.is_unverified) == ("recovered", True)
     assert status_label(row.shown_status) == "closed, not verified"
     assert describe_status(row.shown_status) == "Closed, recovery not verified"
+
+
+def is_unverified(site: Site) -> bool:
+    (ended,) = closed_incident_summaries(site.council)
+    return ended.is_unverified
+
+
+@pytest.mark.parametrize(("service", "has_requests"), [(WEB, True), (WORKER, False)])
+def test_a_log_that_falls_silent_is_a_recovery_only_with_a_later_success(
+    service: ServiceName, has_requests: bool
+) -> None:
+    site = Site()
+    site.run(40, step_s=4)
+    log(site, ("Name or service not known", "name-not-resolved"), 30, service)
+    site.run(100, step_s=4)
+    assert is_unverified(site) is not has_requests
 
 
 def test_a_late_request_that_fails_ends_the_wait() -> None:
