@@ -6,9 +6,15 @@ from engine.agents.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.agents.incident_findings import MAX_DETECTION_MS, IncidentFindings
 from engine.agents.recovery import ALARM_PERMILLE
 from engine.agents.scope import is_user_facing, other_scopes, scope_of
+from engine.agents.shifted_baselines import (
+    is_route_relearned,
+    is_slowness_learned,
+    services_with_expiring_anomalies,
+)
 from engine.agents.stopwatch import Now
 from engine.agents.sustained_anomalies import onsets_ms
 from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
+from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.probation import relapsed_incidents
@@ -38,6 +44,8 @@ class RecoveryEvidence:
         """For each service whose log alone opened an incident, when it last logged the fault."""
         self._served_ms: dict[ServiceName, int] = {}
         """When a request or probe of each of those services last succeeded."""
+        self._relearned_ms: dict[IncidentKey, int] = {}
+        """When a symptom of each incident was last about to become the baseline."""
         self._probation_ms: dict[IncidentKey, int] = {}
 
     def update(self, now_ms: int) -> None:
@@ -50,9 +58,10 @@ class RecoveryEvidence:
             for name in names
             if (at_ms := self._last_failed_call_ms(name, now_ms))
         }
+        failed = {it.key: list(self._logged_failures(it, now_ms)) for it in incidents}
         self._failed_ms = {
             it.key: [
-                *self._logged_failures_ms(it, now_ms),
+                *(now_ms - each.idle_ms for each in failed[it.key]),
                 *filter(None, map(self._failed_calls_ms.get, called[it.key])),
             ]
             for it in incidents
@@ -60,6 +69,18 @@ class RecoveryEvidence:
         logged = {name for it in incidents for name in self._logging_services(it)}
         self._logged_ms = {it: self._last_logged_fault_ms(it, now_ms) for it in logged}
         self._served_ms = {it: self._last_success_ms(it, now_ms) for it in logged}
+        self._relearned_ms = {
+            key: at_ms
+            for key, at_ms in self._relearned_ms.items()
+            if now_ms - at_ms < AWAIT_SUCCESS_MS
+        }
+        expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
+        for incident in incidents:
+            services = scope_of(incident, self._machine.manifest).shows_at if expiring else ()
+            if any(it in expiring for it in services) or any(
+                map(is_route_relearned, failed[incident.key])
+            ):
+                self._relearned_ms[incident.key] = now_ms
         expired = {key for key, found in self._findings.expired.items() if found}
         self._unchecked = (self._unchecked | expired) & called.keys()
 
@@ -72,13 +93,16 @@ class RecoveryEvidence:
         return any(now_ms - it < AWAIT_SUCCESS_MS for it in self._failed_ms.get(incident.key, ()))
 
     def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
-        """Check whether something that failed has since shown neither failures nor a recovery."""
+        """Check whether something that failed has only fallen silent or become the baseline."""
         is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
         is_silent |= any(
             self._served_ms.get(it, 0) <= self._logged_ms.get(it, 0)
             for it in self._logging_services(incident)
         )
-        return is_silent or incident.key in self._unchecked
+        is_baseline = incident.key in self._relearned_ms or any(
+            is_slowness_learned(it, self._window) for it in incident.anomalies
+        )
+        return is_silent or is_baseline or incident.key in self._unchecked
 
     def lasting_fixes(self, now: Now) -> list[IncidentKey]:
         """Return the incidents whose fix this agent has seen last for ``PROBATION_MS``."""
@@ -91,7 +115,9 @@ class RecoveryEvidence:
             if now_ms - since_ms >= PROBATION_MS and key not in relapsed
         ]
 
-    def _logged_failures_ms(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[int]:
+    def _logged_failures(
+        self, incident: IncidentLifecycleState, now_ms: int
+    ) -> Iterator[FailedRequests]:
         failed, manifest = self._window.checks.failed_requests(now_ms), self._machine.manifest
         if not failed:
             return
@@ -102,7 +128,7 @@ class RecoveryEvidence:
         onset_ms = self._findings.onsets_ms.get(incident.key, now_ms)
         for it in failed:
             if it.service in services and now_ms - it.idle_ms >= onset_ms - MAX_DETECTION_MS:
-                yield now_ms - it.idle_ms
+                yield it
 
     def _logging_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
         """Return the services whose logs opened ``incident``, unless it has other evidence too."""

@@ -5,12 +5,23 @@ from msgspec.structs import replace
 
 from engine.agents.assessment import assess_plan
 from engine.agents.past_attempts import recovered_before_action
+from engine.agents.shifted_baselines import is_slowness_learned
+from engine.analysis.detection.live_detector import LiveDetector
 from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import ActionTrackRecord
-from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan, ServiceName
+from engine.core.types import (
+    AgentRole,
+    Anomaly,
+    AssessmentVerdict,
+    Policy,
+    RemediationPlan,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
 from engine.incidents.postmortem.listing import row_of
 from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.views.alarms import escalation_alarms
@@ -19,6 +30,7 @@ from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage
 from engine.stream.labels import status_label
+from engine.telemetry.active_anomalies import ActiveAnomaly
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
@@ -101,6 +113,44 @@ def test_a_log_that_falls_silent_is_a_recovery_only_with_a_later_success(
     log(site, ("Name or service not known", "name-not-resolved"), 30, service)
     site.run(100, step_s=4)
     assert is_unverified(site) is not has_requests
+
+
+@pytest.mark.parametrize("hours", [1, 6])
+def test_a_slow_route_that_gets_a_new_mean_has_not_recovered(hours: int) -> None:
+    site = restart_and_heal(failing_site(replace(CART, status=0, age_ms=hours * 3_600_000)))
+    site.failed = ()
+    site.run(20, step_s=2)
+    assert is_unverified(site) is (hours == 6)
+
+
+class ScriptedDetector(LiveDetector):
+    anomalies: tuple[ActiveAnomaly, ...] = ()
+
+    def standing(self, now_s: float) -> tuple[ActiveAnomaly, ...]:
+        return tuple(it for it in self.anomalies if it.since_s <= now_s)
+
+
+@pytest.mark.parametrize("minutes", [5, 30])
+def test_a_metric_anomaly_that_expires_has_not_recovered(minutes: int) -> None:
+    site, detector = Site(), ScriptedDetector([WEB], [])
+    for window in site.windows:
+        window.watch = detector
+    since_s = site.now_ms / 1_000 - 60 * minutes
+    detector.anomalies = (ActiveAnomaly(WEB, SignalKind.ERRORS, "errors", 0.99, since_s),)
+    site.run(60, step_s=2)
+    detector.anomalies = ()
+    site.run(60, step_s=2)
+    assert is_unverified(site) is (minutes == 30)
+
+
+def test_slow_calls_that_have_become_the_baseline_have_not_recovered() -> None:
+    window = SlidingWindow(FLEET)
+    anomaly = Anomaly(SignalId(WEB, SignalKind.LATENCY, PROXY), 500, 5, 50, 999)
+    for at_s in range(0, 7_201, 5):
+        window.add(LinkObservation(1_000 * at_s, PROXY, WEB, 10 * at_s, late=5 * at_s))
+    assert is_slowness_learned(anomaly, window)
+    window.add(LinkObservation(7_205_000, PROXY, WEB, 72_050, late=36_000))
+    assert not is_slowness_learned(anomaly, window)
 
 
 def test_a_late_request_that_fails_ends_the_wait() -> None:
