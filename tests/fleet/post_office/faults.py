@@ -35,8 +35,15 @@ FAULTS = {
     "kill": Fault(lambda it: it.kill("rates"), "rates"),
     "kill-silent": Fault(lambda it: it.kill("scale"), "scale"),
     "kill-worker": Fault(lambda it: it.kill("sorter"), "sorter"),
-    "hang": Fault(lambda it: it.hang("counter"), "counter"),
-    "hang-below": Fault(lambda it: it.hang("rates"), "rates"),
+    # After a fix that worked, only a dead or halted process is restarted again without approval.
+    # So the restart that fails comes first, and the halted process last.
+    "release": Fault(
+        PostOffice.release,
+        "counter",
+        "the failure persists after an attempt to restart counter",
+        PostOffice.withdraw_release,
+        restarts=True,
+    ),
     "leak": Fault(
         PostOffice.leak,
         "counter",
@@ -45,13 +52,8 @@ FAULTS = {
             not (it.folder / "leak").exists()
         ),  # The service deletes this file at startup.
     ),
-    "release": Fault(
-        PostOffice.release,
-        "counter",
-        "the failure persists after an attempt to restart counter",
-        PostOffice.withdraw_release,
-        restarts=True,
-    ),
+    "hang": Fault(lambda it: it.hang("counter"), "counter"),
+    "hang-below": Fault(lambda it: it.hang("rates"), "rates"),
     "disk": Fault(PostOffice.fill_disk, "counter", "a disk is full", PostOffice.free_disk),
     "lock": Fault(PostOffice.lock_book, "counter", "blocked by a lock", PostOffice.unlock_book),
     "credential": Fault(
