@@ -36,7 +36,7 @@ from engine.core.paths import DataPaths
 from engine.notify.web.address import read_web_address
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
 from engine.server.agent_replacement import MAIN
-from engine.server.data_dir.ownership import reclaim_ownership
+from engine.server.data_dir.ownership import reclaim_ownership, require_no_linked_data
 from engine.server.isolation.accounts import remove_process_users, user_name
 from engine.stream import local_instances
 
@@ -76,6 +76,8 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     """
     is_root = os.geteuid() == 0
     paths = DataPaths(data_dir_for(config))
+    if is_root:
+        require_no_linked_data(paths)
     units = _system_units(config, paths) if is_root else [_user_unit(config)]
     for unit in units:
         print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
@@ -136,6 +138,7 @@ def restart_units(units: InstalledUnits, paths: DataPaths) -> None:
     Raises:
         CommandError: ``systemctl`` fails, or the engine does not start.
     """
+    require_no_linked_data(paths)  # The units would not start again.
     for file in (units.engine, units.actuator):
         replace_file(file, with_isolation(file.read_text()), mode=file.stat().st_mode & 0o777)
     _systemctl("daemon-reload")
@@ -333,6 +336,8 @@ def remove(config: Path) -> bool:
             raise CommandError(
                 f"{unit} belongs to root; run: sudo {COMMAND} admin uninstall {config}"
             )
+        if not mode:
+            require_no_linked_data(DataPaths(data_dir_for(config)))
         actuator = unit.with_name(f"{unit.stem}{ACTUATOR}")
         files = [it for it in (unit, actuator) if it.exists()]
         # Name both: the actuator stops with the engine, but systemctl waits only for named units.

@@ -12,6 +12,7 @@ import os
 import shutil
 import stat
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 
 import structlog
@@ -34,6 +35,7 @@ __all__ = [
     "give_to_process",
     "isolate",
     "reclaim_ownership",
+    "require_no_linked_data",
 ]
 
 log = structlog.get_logger()
@@ -47,10 +49,37 @@ def _trusted_files(paths: DataPaths) -> set[Path]:
     }
 
 
+def require_no_linked_data(paths: DataPaths) -> None:
+    """Check that no ledger or key was moved elsewhere, such as to a larger disk, and left as a link.
+
+    Root would delete such a link, and the instance would start without that data. A link of
+    another user to a file that this user does not own is no such data.
+
+    Raises:
+        OSError: There is such a link. The message says how to replace it.
+    """
+    if paths.is_isolated:
+        return
+    homes = (paths.engine, paths.agents, paths.secrets, paths.bus, paths.public_keys, paths.teller)
+    below = (it for home in homes for pattern in ("*", "*/*") for it in home.glob(pattern))
+    for link in chain(homes, (paths.actuator, paths.scribe), below):
+        if link.is_symlink() and link.exists() and link.lstat().st_uid in (0, link.stat().st_uid):
+            raise OSError(
+                f"{link} is a link to {link.resolve()}, and root follows no link in a data "
+                "directory that it shares with other users. Stop the instance, replace the "
+                "link with that data or with a bind mount of it, and try again"
+            )
+
+
 def close_to_other_users(paths: DataPaths) -> None:
-    """Stop the engine's user from adding to the top directory, and delete what it planted there."""
+    """Stop the engine's user from adding to the top directory, and delete what it planted there.
+
+    Raises:
+        OSError: See ``require_no_linked_data``. Nothing was changed.
+    """
     if not paths.root.is_dir() or paths.is_isolated:
         return
+    require_no_linked_data(paths)
     os.chown(paths.root, os.geteuid(), -1)
     paths.root.chmod(0o711)
     # The other trusted files have always existed, so nobody else could create them.
@@ -122,7 +151,7 @@ def reclaim_ownership(paths: DataPaths) -> None:
         return
     close_to_other_users(paths)
     link, charters = paths.root / CHARTERS_FILE_NAME, paths.charters
-    _chown_tree(paths.root, os.geteuid(), os.getegid(), spared=paths.actuator)
+    _chown_tree(paths.root.resolve(), os.geteuid(), os.getegid(), spared=paths.actuator)
     if paths.is_isolated:
         if charters.exists():
             charters.replace(link)

@@ -186,3 +186,31 @@ def test_doctor_names_the_directory_through_which_roots_code_can_be_replaced(pri
     os.chown(private.parent, ENGINE, ENGINE)
     (finding,) = replaceable_files([private])
     assert f"{private.parent}," in finding.detail
+
+
+@both_layouts
+@pytest.mark.parametrize("name", ["engine", "agents/diagnosis-1", "actuator"])
+def test_a_migration_stops_at_data_that_was_moved_to_another_disk(
+    paths: DataPaths, tmp_path: Path, share: Layout, name: str
+) -> None:
+    (link := paths.root / name).mkdir(exist_ok=True)
+    (link / "ledger.sqlite").write_text("history")
+    give_to_engine_user(paths, ENGINE, ENGINE)
+    link.symlink_to(link.rename(tmp_path / "disk"))
+    os.lchown(link, link.stat().st_uid, -1)
+    before = access(paths.root)
+
+    with pytest.raises(OSError, match="bind mount"):
+        share(paths, ENGINE, ENGINE)
+
+    assert (link / "ledger.sqlite").read_text() == "history"
+    assert access(paths.root) == before
+
+
+def test_a_data_directory_that_is_itself_a_link_returns_to_root(
+    paths: DataPaths, tmp_path: Path
+) -> None:
+    (tmp_path / "link").symlink_to(paths.root)
+    isolate(linked := DataPaths(tmp_path / "link"), ENGINE, ENGINE)
+    reclaim_ownership(linked)
+    assert not [it for it in paths.root.rglob("*") if it.stat().st_uid]
