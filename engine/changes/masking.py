@@ -19,6 +19,7 @@ from engine.core.secret_names import (
     is_secret_file,
     is_secret_name,
     looks_random,
+    may_be_passphrase,
     may_show_variable,
 )
 from engine.core.types import ChangeKind
@@ -189,8 +190,8 @@ def secrets_in(
 ) -> set[tuple[str, str]]:
     """Return the name and the unmasked value of each secret in a part. The name may be empty.
 
-    Unlike masking, this leaves out comments, plain words of unknown meaning and the text around a
-    secret. With ``only_certain``, it also leaves out what is merely not known to be harmless.
+    Unlike masking, this leaves out comments, build identifiers and the text around a secret.
+    With ``only_certain``, it also leaves out what is merely not known to be harmless.
     Lines that the version ``other`` also has are not searched, so a small edit of a large file is quick.
     """
     lines = part.content.decode(errors="replace").splitlines()
@@ -234,9 +235,16 @@ def _possible_secrets(variable: str, line: str) -> Iterator[str]:
     if not variable:
         runs = _RUN.findall(_DIGEST.sub("", line))
         yield from (it for it in runs if len(it) >= MIN_UNNAMED_SECRET and looks_random(it))
+        for found in _INLINE_VARIABLE.finditer(line[:MAX_LINE_CHARS]):
+            name = found["quoted"] or found["name"]
+            value = _bare(found["inside"] or found["value"] or "")
+            if may_be_passphrase(name, value) and not _BUILD_NAME.search(name):
+                yield value
     elif not _BUILD_NAME.search(variable):
         value = _bare(line.partition("=")[2])
-        if "://" in value or not may_show_variable(variable, value):
+        if may_be_passphrase(variable, value):
+            yield value
+        elif "://" in value or not may_show_variable(variable, value):
             yield from filter(looks_random, _RUN.findall(value))
 
 

@@ -133,6 +133,13 @@ _OBJECT_WORDS = frozenset({
     "project", "queues", "requires", "service", "table", "theme", "topic", "volume", "wants",
 })  # fmt: skip
 _IDENTIFIER_WORDS = (_HARMLESS_WORDS | _OBJECT_WORDS) - {"opts", "options", "environment"}
+_CHOICE_WORDS = _OBJECT_WORDS | {
+    "channel", "connection", "mailer", "method", "policy", "protocol", "provider", "stage",
+    "storage", "store", "strategy", "transport",
+}  # fmt: skip
+"""The last words of the variables that select something by a keyword, such as ``MAIL_PROVIDER``."""
+_KEYWORD = re.compile(r"[a-z]+(?:[_-][a-z]+)*")
+_PHRASE = re.compile(r"[^\W_][\w .'-]*")
 _TOPIC_WORDS = frozenset({"cookie", "private", "license", "licence", "seed", "signature", "keys"})
 """Secret words that more often name a feature than hold a credential."""
 _REFERENCE = re.compile(r"(?:Bearer |Basic )?\$(?:[a-z_]+|[A-Z_]+|\{\w+\})")
@@ -216,8 +223,17 @@ def may_show_variable(name: str, value: str) -> bool:
     words = _words(name)
     if _HARMLESS_WORDS.intersection(words[-1:]) or _HARMLESS_PREFIXES.intersection(words):
         return True
+    if is_secret_name(value):
+        return False
+    if _CHOICE_WORDS.intersection(words[-1:]) and _KEYWORD.fullmatch(value):
+        return True
     is_word = value.isalpha() and (value.islower() or value.isupper())
-    return is_word and len(value) <= MAX_UNKNOWN_WORD and not is_secret_name(value)
+    return is_word and len(value) <= MAX_UNKNOWN_WORD
+
+
+def may_be_passphrase(name: str, value: str) -> bool:
+    """Check whether a diff masks a variable whose value is only words or digits, unlike a list of options."""
+    return bool(_PHRASE.fullmatch(value)) and not may_show_variable(name, value)
 
 
 def looks_random(word: str) -> bool:

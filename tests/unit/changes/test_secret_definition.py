@@ -98,6 +98,8 @@ TimeoutStopSec=1min30s
 MemoryMax=1536M
 collation-server = utf8mb4_0900_ai_ci
 define('DB_NAME', 'shop2024');
+PAYMENT_PROVIDER=braintree
+Environment=CACHE_STORE=memcached
 LANG=en_US.UTF-8
 AWS_REGION=eu-central-1
 S3_BUCKET=uploads-2024
@@ -182,3 +184,14 @@ async def test_the_last_line_of_a_log_is_not_the_reason_for_its_end(line):
     running.cancel()
     await asyncio.wait([running])
     assert log.trouble.endswith("exited: its output has ended")
+
+
+@pytest.mark.parametrize(
+    "template", ["CLAVE=§", 'Environment="GATE=§"', 'environment=GATE="§",PORT="80"', "  GATE: §"]
+)
+@pytest.mark.parametrize("password", ["swordfishes", "Plumtree", "correct horse", "4815162342"])
+def test_plain_words_that_a_diff_masks_are_restored_only_with_approval(template, password):
+    assert password not in diff("", template.replace("§", password), form_of(template))
+    saved = version(template, password)
+    assert restored_secrets(version(template, "marlinspikes"), saved)
+    assert not restored_secrets(version(template.replace("80", "81"), password), saved)
