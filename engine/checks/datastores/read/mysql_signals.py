@@ -42,7 +42,8 @@ def was_granted(connection: MysqlConnection, user: str) -> bool:
             raise
         return False
     grants = _global_privileges(lines)
-    is_administrator = "ALL PRIVILEGES" in grants or "CREATE USER" in grants
+    # Other monitoring tools ask for SUPER, so an account that is shared with one often has it.
+    is_administrator = any(it in grants for it in ("ALL PRIVILEGES", "CREATE USER", "SUPER"))
     return _has_rds_procedures(lines) or (_may_kill(grants) and not is_administrator)
 
 

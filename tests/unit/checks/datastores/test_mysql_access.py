@@ -91,3 +91,9 @@ def test_on_rds_a_procedure_ends_the_session(server):
             connection, sessions()[0], end=True, may_have_writes=False
         )
         until(lambda: not sessions())
+
+
+def test_the_super_privilege_implies_no_consent(server):
+    run(server.admin, "CREATE USER exporter", "GRANT PROCESS, SUPER ON *.* TO exporter")
+    with connect(server, user="exporter") as connection:
+        assert not mysql_signals.was_granted(connection, "exporter")
