@@ -54,6 +54,8 @@ class FileExchange:
         if settings is None:
             return
         yield from (Path(it.token_file) for it in settings.prometheus if it.token_file)
+        if settings.promise is not None and settings.promise.ca_file:
+            yield Path(settings.promise.ca_file)
         if (ingest := settings.doors) is not None:
             with suppress(Malformed):  # The supervisor's own ingest endpoint reports this.
                 agent_token(paths, self.agent)

@@ -6,6 +6,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.core.io.shared_files import granted
 from engine.telemetry import probe_failures
 
 # OpenSSL's X509_V_ERR_* codes.
@@ -56,8 +57,10 @@ def context_for(trust: Trust) -> ssl.SSLContext:
     Raises:
         OSError: the CA file cannot be read, or contains no certificate.
     """
-    uses_file = trust.verify and trust.ca_file
-    return _context(trust, Path(trust.ca_file).stat().st_mtime_ns if uses_file else 0)
+    if not (trust.verify and trust.ca_file):
+        return _context(trust, 0)
+    file = granted(Path(trust.ca_file))
+    return _context(Trust(str(file)), file.stat().st_mtime_ns)
 
 
 @lru_cache(maxsize=8)
