@@ -18,7 +18,13 @@ from engine.cli.submit import (
     wait_for_next_epoch,
 )
 from engine.config.discovery.settings_text import with_alias
-from engine.config.loader import EngineSettings, read_settings, settings_of, with_bindings
+from engine.config.loader import (
+    EngineSettings,
+    copy_settings,
+    read_settings,
+    settings_of,
+    with_bindings,
+)
 from engine.config.services import read_fleet, toml
 from engine.consensus.cluster.fleet_changes import (
     differences,
@@ -30,7 +36,6 @@ from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
-from engine.core.io.files import replace_file
 from engine.core.io.toml_files import replace_toml, toml_text
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName
@@ -397,12 +402,12 @@ async def _apply_fleet(
     """
     former = paths.settings.read_bytes() if paths.settings.exists() else None
     # Write the settings first, because processes read them as soon as the new epoch begins.
-    replace_file(paths.settings, settings)
+    copy_settings(settings, paths)
     try:
         ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
     except CommandError:
         if former is not None:
-            replace_file(paths.settings, former)
+            copy_settings(former, paths)
         raise
     after = await wait_for_next_epoch(asking, ordered, tell, TIMEOUT_S)
     tell(f"in effect from epoch {after.epoch}")

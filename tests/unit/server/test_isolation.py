@@ -2,12 +2,15 @@
 
 import os
 import sqlite3
+import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from engine.cli import CommandError, fleet
 from engine.cli.doctor_isolation import replaceable_files
 from engine.config.loader import copy_settings, prepare
 from engine.core.codec import Malformed
@@ -26,6 +29,7 @@ from engine.server.isolation.exchange import FileExchange
 from engine.server.isolation.launcher import command_of
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.engine_reporter import reporting_key
+from engine.telemetry.adapters.health_tls import Trust, context_for
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 ENGINE, AGENT = 60_001, 60_002
@@ -214,3 +218,36 @@ def test_a_data_directory_that_is_itself_a_link_returns_to_root(
     isolate(linked := DataPaths(tmp_path / "link"), ENGINE, ENGINE)
     reclaim_ownership(linked)
     assert not [it for it in paths.root.rglob("*") if it.stat().st_uid]
+
+
+def test_an_agent_reads_its_copy_of_the_probes_ca_file(
+    paths: DataPaths, private: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (config := tmp_path / "shop.toml").write_text(
+        f'service = [{{name = "web"}}]\n[probe]\nurl = "https://127.0.0.1:9"\nca_file = "{private}"'
+    )
+    isolate(paths, 0, ENGINE)
+    give_to_process(paths, "diagnosis-1", None, AGENT, AGENT)
+    exchange = FileExchange(paths, "diagnosis-1")
+    exchange.configure(prepare(config, paths))
+    exchange.sync()
+    private.unlink()
+
+    monkeypatch.setenv(EXCHANGE_VARIABLE, str(paths.exchanges / "diagnosis-1"))
+    with pytest.raises(ssl.SSLError):  # The copy was read, and holds no certificate.
+        context_for(Trust(str(private)))
+
+
+async def test_changing_the_fleet_keeps_the_settings_private(
+    paths: DataPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def reject(*_: object) -> None:
+        assert access(paths.settings) == (0, ENGINE, 0o640)
+        raise CommandError("rejected")
+
+    isolate(paths, ENGINE, ENGINE)
+    monkeypatch.setattr(fleet, "fleet_change", reject)
+    unused: Any = None
+    with pytest.raises(CommandError):
+        await fleet._apply_fleet(unused, paths, "# edited", unused, unused, print)
+    assert access(paths.settings) == (0, ENGINE, 0o640)
