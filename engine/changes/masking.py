@@ -86,7 +86,9 @@ _DIGEST_KINDS = frozenset(
     {ChangeKind.RELEASE, ChangeKind.CERTIFICATE, ChangeKind.ARGO_CD, ChangeKind.FLUX}
 )
 """The kinds of part in which long hexadecimal numbers are commits, image ids or fingerprints."""
-_URL_USER = re.compile(r"://[^\s/:@]*:(?!\d{1,5}/)(\S*)@|://([^\s/:@]{16,})@")
+_URL_USER = re.compile(
+    r"://[^\s/:@]*:(?!\d{1,5}/)(\S*)@|(?:rediss?://|://(?=[^\s/:@]{16}))([^\s/:@]+)@"
+)
 """The password in a URL, or a token in the place of its user."""
 _NEXT_SETTING = re.compile(
     r"""(?:[;&]|,?\s|(?<=["']),)\s*(?:--[a-z]|["']?[A-Za-z_][\w.-]*(?:=[^=]|["']:))"""

@@ -139,7 +139,10 @@ _CHOICE_WORDS = _OBJECT_WORDS | {
 }  # fmt: skip
 """The last words of the variables that select something by a keyword, such as ``MAIL_PROVIDER``."""
 _KEYWORD = re.compile(r"[a-z]+(?:[_-][a-z]+)*")
-_PHRASE = re.compile(r"[^\W_][\w .'-]*")
+_STRUCTURED = re.compile(r"^(?:-|[.~]*/|[\[{]|\W*$|\$[{(A-Z])|://|@|=[^=]|[a-z\d]\.[a-z]|\d\.\d")
+"""The signs of options, paths, addresses, modules and references, in which only a part can be secret."""
+_JOINED_NAME = re.compile(r"(?:HOST|DATABASE|DBNAME|USER|MODE|LEVEL|LIMIT|TIMEOUT|BYTES)$")
+"""The harmless ending of a name without separators, such as ``PGHOST``."""
 _TOPIC_WORDS = frozenset({"cookie", "private", "license", "licence", "seed", "signature", "keys"})
 """Secret words that more often name a feature than hold a credential."""
 _REFERENCE = re.compile(r"(?:Bearer |Basic )?\$(?:[a-z_]+|[A-Z_]+|\{\w+\})")
@@ -225,6 +228,8 @@ def may_show_variable(name: str, value: str) -> bool:
         return True
     if is_secret_name(value):
         return False
+    if _JOINED_NAME.search(name) and re.fullmatch(r"[\w-]+", value):
+        return True
     if _CHOICE_WORDS.intersection(words[-1:]) and _KEYWORD.fullmatch(value):
         return True
     is_word = value.isalpha() and (value.islower() or value.isupper())
@@ -232,8 +237,8 @@ def may_show_variable(name: str, value: str) -> bool:
 
 
 def may_be_passphrase(name: str, value: str) -> bool:
-    """Check whether a diff masks a variable whose value is only words or digits, unlike a list of options."""
-    return bool(_PHRASE.fullmatch(value)) and not may_show_variable(name, value)
+    """Check whether a diff masks a variable whose whole value could be one password."""
+    return not _STRUCTURED.search(value) and not may_show_variable(name, value)
 
 
 def looks_random(word: str) -> bool:

@@ -100,6 +100,8 @@ collation-server = utf8mb4_0900_ai_ci
 define('DB_NAME', 'shop2024');
 PAYMENT_PROVIDER=braintree
 Environment=CACHE_STORE=memcached
+PGHOST=db-primary
+GOMEMLIMIT=1073741824
 LANG=en_US.UTF-8
 AWS_REGION=eu-central-1
 S3_BUCKET=uploads-2024
@@ -189,9 +191,16 @@ async def test_the_last_line_of_a_log_is_not_the_reason_for_its_end(line):
 @pytest.mark.parametrize(
     "template", ["CLAVE=§", 'Environment="GATE=§"', 'environment=GATE="§",PORT="80"', "  GATE: §"]
 )
-@pytest.mark.parametrize("password", ["swordfishes", "Plumtree", "correct horse", "4815162342"])
+@pytest.mark.parametrize(
+    "password", ["swordfishes", "Plumtree", "correct horse", "4815162342", "plum+tree$"]
+)
 def test_plain_words_that_a_diff_masks_are_restored_only_with_approval(template, password):
     assert password not in diff("", template.replace("§", password), form_of(template))
     saved = version(template, password)
     assert restored_secrets(version(template, "marlinspikes"), saved)
     assert not restored_secrets(version(template.replace("80", "81"), password), saved)
+
+
+def test_a_redis_url_may_have_a_password_without_a_user():
+    url = "REDIS_URL=redis://§@cache:6379"
+    assert restored_secrets(version(url, "peartree"), version(url, "plumtree"))
