@@ -2,12 +2,15 @@
 
 import os
 import sqlite3
+import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from engine.cli import CommandError, fleet
 from engine.cli.doctor_isolation import replaceable_files
 from engine.config.loader import copy_settings, prepare
 from engine.core.codec import Malformed
@@ -26,6 +29,7 @@ from engine.server.isolation.exchange import FileExchange
 from engine.server.isolation.launcher import command_of
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.engine_reporter import reporting_key
+from engine.telemetry.adapters.health_tls import Trust, context_for
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 ENGINE, AGENT = 60_001, 60_002
@@ -186,3 +190,64 @@ def test_doctor_names_the_directory_through_which_roots_code_can_be_replaced(pri
     os.chown(private.parent, ENGINE, ENGINE)
     (finding,) = replaceable_files([private])
     assert f"{private.parent}," in finding.detail
+
+
+@both_layouts
+@pytest.mark.parametrize("name", ["engine", "agents/diagnosis-1", "actuator"])
+def test_a_migration_stops_at_data_that_was_moved_to_another_disk(
+    paths: DataPaths, tmp_path: Path, share: Layout, name: str
+) -> None:
+    (link := paths.root / name).mkdir(exist_ok=True)
+    (link / "ledger.sqlite").write_text("history")
+    give_to_engine_user(paths, ENGINE, ENGINE)
+    link.symlink_to(link.rename(tmp_path / "disk"))
+    os.lchown(link, link.stat().st_uid, -1)
+    before = access(paths.root)
+
+    with pytest.raises(OSError, match="bind mount"):
+        share(paths, ENGINE, ENGINE)
+
+    assert (link / "ledger.sqlite").read_text() == "history"
+    assert access(paths.root) == before
+
+
+def test_a_data_directory_that_is_itself_a_link_returns_to_root(
+    paths: DataPaths, tmp_path: Path
+) -> None:
+    (tmp_path / "link").symlink_to(paths.root)
+    isolate(linked := DataPaths(tmp_path / "link"), ENGINE, ENGINE)
+    reclaim_ownership(linked)
+    assert not [it for it in paths.root.rglob("*") if it.stat().st_uid]
+
+
+def test_an_agent_reads_its_copy_of_the_probes_ca_file(
+    paths: DataPaths, private: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (config := tmp_path / "shop.toml").write_text(
+        f'service = [{{name = "web"}}]\n[probe]\nurl = "https://127.0.0.1:9"\nca_file = "{private}"'
+    )
+    isolate(paths, 0, ENGINE)
+    give_to_process(paths, "diagnosis-1", None, AGENT, AGENT)
+    exchange = FileExchange(paths, "diagnosis-1")
+    exchange.configure(prepare(config, paths))
+    exchange.sync()
+    private.unlink()
+
+    monkeypatch.setenv(EXCHANGE_VARIABLE, str(paths.exchanges / "diagnosis-1"))
+    with pytest.raises(ssl.SSLError):  # The copy was read, and holds no certificate.
+        context_for(Trust(str(private)))
+
+
+async def test_changing_the_fleet_keeps_the_settings_private(
+    paths: DataPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def reject(*_: object) -> None:
+        assert access(paths.settings) == (0, ENGINE, 0o640)
+        raise CommandError("rejected")
+
+    isolate(paths, ENGINE, ENGINE)
+    monkeypatch.setattr(fleet, "fleet_change", reject)
+    unused: Any = None
+    with pytest.raises(CommandError):
+        await fleet._apply_fleet(unused, paths, "# edited", unused, unused, print)
+    assert access(paths.settings) == (0, ENGINE, 0o640)
