@@ -19,6 +19,7 @@ from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
     FreeDiskSpace,
+    GenericAction,
     ReloadService,
     RenewCertificate,
     Repair,
@@ -64,6 +65,9 @@ def step_command(
             return _docker_command("restart", action.replica.name)
         case DrainReplica():
             return _docker_command("stop" if action.drained else "start", action.replica.name)
+        case GenericAction():
+            values = (f"{it.name}={it.text or it.number}" for it in action.parameters)
+            return " ".join((*["undo"] * action.is_undo, action.kind, action.target.name, *values))
         case _:
             return settings_command(action, resources)
 

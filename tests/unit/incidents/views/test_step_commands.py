@@ -14,6 +14,7 @@ from engine.core.types import (
     ChangeKind,
     EndSession,
     FlushCache,
+    GenericAction,
     ObjectRef,
     RedeployRelease,
     ReloadService,
@@ -53,6 +54,7 @@ ACTIONS = {
         SetParameter(DB, RuntimeParameterKind.REPLICAS, "1", "2"),
         EndSession(DB, "7", 1),
         FlushCache(DB, GENERATION),
+        GenericAction(DB, "restore-mode", ObjectRef("path", "/run/shop"), b"state"),
     )
 }
 
