@@ -72,7 +72,7 @@ ORDINARY = r"""
 listen [::]:443 ssl http2 ipv6only=on;
 server_name shop24.example.com *.example.org;
 ssl_protocols TLSv1.2 TLSv1.3;
-ssl_ciphers HIGH:!aNULL:!MD5;
+ssl_ciphers HIGH:!eNULL:!MD5;
 ssl_session_cache shared:SSL:10m;
 return 301 https://$host$request_uri;
 try_files $uri $uri/ /index.php$is_args$args;
