@@ -283,6 +283,7 @@ def _give_up_root(args: argparse.Namespace) -> IsolatedProcesses:
             "'--config FILE --owner USER --isolate'",
             exit_code=2,
         )
+    assert args.run_dir is not None
     args.run_dir = args.run_dir.absolute()
     return start_launcher(DataPaths(args.run_dir))
 

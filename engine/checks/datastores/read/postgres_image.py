@@ -34,7 +34,7 @@ def _configured_name(container: str, pid: int) -> str:
 
 
 def _named_in(environment: list[str], pid: int) -> str:
-    variables = dict(it.partition("=")[::2] for it in environment)
+    variables = {name: value for name, _, value in (it.partition("=") for it in environment)}
     if file := variables.get("POSTGRES_USER_FILE"):
         path = Path(path_in_root(pid, file))
         with suppress(OSError):
