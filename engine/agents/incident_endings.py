@@ -93,7 +93,7 @@ class IncidentEndings:
         if cause.recovered_ms:
             failing = self._failing(cause.recovered_ms, now_ms)
             cause.is_superseded |= not failing <= cause.other_signals
-        elif self._has_recovered(
+        elif may_end and self._has_recovered(
             incident, since_ms, now_ms, Leftovers(now_ms - SETTLED_SPAN_MS, sustained=True)
         ):
             cause.recovered_ms, cause.other_signals = now_ms, self._failing(now_ms, now_ms)
@@ -155,7 +155,10 @@ class IncidentEndings:
         if not causes or self._findings.keeps_open(incident):
             return False
         if known is None or known.at_ms < since_ms:
-            if self._has_recovered(incident, since_ms, now_ms, Leftovers(now_ms - SETTLED_SPAN_MS)):
+            is_quiet = self._has_recovered(
+                incident, since_ms, now_ms, Leftovers(now_ms - SETTLED_SPAN_MS)
+            )
+            if is_quiet and not self.evidence.awaits_success(incident, now_ms):
                 self._recoveries[incident.key] = _Recovery(now_ms)
             return False
         if not known.is_superseded:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from engine.agents.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.agents.incident_findings import MAX_DETECTION_MS, IncidentFindings
 from engine.agents.recovery import ALARM_PERMILLE
-from engine.agents.scope import is_user_facing, other_scopes, scope_of
+from engine.agents.scope import causes_of, is_user_facing, other_scopes, scope_of
 from engine.agents.shifted_baselines import (
     is_route_relearned,
     is_slowness_learned,
@@ -38,6 +38,8 @@ class RecoveryEvidence:
         self._failed_ms: dict[IncidentKey, list[int]] = {}
         self._failed_calls_ms: dict[ServiceName, int] = {}
         """For each service whose newest calls failed, when they did. This outlasts the window."""
+        self._failed_requests_ms: dict[ServiceName, int] = {}
+        """The same for the requests of each suspected service in an access log."""
         self._unchecked: set[IncidentKey] = set()
         """The incidents with a finding that expired because its check could not run."""
         self._logged_ms: dict[ServiceName, int] = {}
@@ -58,11 +60,17 @@ class RecoveryEvidence:
             for name in names
             if (at_ms := self._last_failed_call_ms(name, now_ms))
         }
+        self._failed_requests_ms = {
+            name: self._last_failed_request_ms(name, now_ms)
+            for it in incidents
+            for name in causes_of(it)
+        }
         failed = {it.key: list(self._logged_failures(it, now_ms)) for it in incidents}
         self._failed_ms = {
             it.key: [
                 *(now_ms - each.idle_ms for each in failed[it.key]),
                 *filter(None, map(self._failed_calls_ms.get, called[it.key])),
+                *filter(None, map(self._failed_requests_ms.get, causes_of(it))),
             ]
             for it in incidents
         }
@@ -190,3 +198,13 @@ class RecoveryEvidence:
                 elif step.counts.requests:
                     failed_ms = max(failed_ms, step.end_ms)
         return failed_ms if failed_ms > served_ms else 0
+
+    def _last_failed_request_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when the newest logged requests of ``service`` all failed, or 0 if one succeeded.
+
+        This shows a failure before there are enough requests for a finding.
+        """
+        for step in self._window.checks.requests.since(now_ms - WINDOW_MS):
+            if step.target == service:
+                return step.at_ms if step.failed == step.requests else 0
+        return self._failed_requests_ms.get(service, 0)

@@ -324,3 +324,24 @@ def test_a_long_outage_of_a_call_never_becomes_its_baseline() -> None:
     for at_s in range(0, 7_200, 5):
         series.add(LinkObservation(1_000 * at_s, PROXY, WEB, 10 * at_s, 4 * max(0, at_s - 300)))
     assert series.habit.error_share < 0.01
+
+
+def test_errors_that_are_noticed_late_do_not_end_an_incident_as_another_fault() -> None:
+    site = Site()
+    site.kill(WEB)
+    site.failed = (replace(CART, service=PROXY),)
+    restart_and_heal(site).run(15)
+    site.fail_users()
+    site.run(40)
+    assert not site.incidents[0].status.is_closed
+
+
+def test_a_restarted_service_whose_requests_all_fail_has_not_recovered() -> None:
+    site = Site()
+    site.kill(WEB)
+    restart_and_heal(site).failing_per_s = 10
+    site.run(25)
+    assert not site.incidents[0].status.is_closed
+    site.heal()
+    site.run(20)
+    assert site.incidents[0].status.is_closed
