@@ -25,6 +25,7 @@ from engine.checks.datastores.read.access import (
     locate,
 )
 from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.read.socket_tables import tcp_connections
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
@@ -140,6 +141,8 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         """
 
     def collect(self, context: CheckContext) -> CollectorResult:
+        if self._has_found_process(context):
+            self.close()
         if self._open is not None:
             try:
                 return self.read(self._open[1], self._open[0], context)
@@ -168,6 +171,13 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         if self._open is not None:
             self._open[1].close()
             self._open = None
+
+    def _has_found_process(self, context: CheckContext) -> bool:
+        """Check whether the connection is from before the server's process and its socket were known."""
+        if self._open is None or self._open[0].server is not None or self._config.address:
+            return False
+        own = (it for it in context.services if it.name == self.service and it.pids)
+        return any(find_server(it, context.services) for it in own)
 
     def _connect(self, access: StoreAccess, now_ms: int) -> ConnectionT:
         logins = access.account_logins() + access.administrator_logins()

@@ -182,6 +182,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         self._denied_reads.clear()
         self._rejected.clear()
         self._unserved.clear()
+        self._sequences.expire()
         try:
             return PostgresConnection(access, login)
         except UnsupportedError as error:
@@ -332,7 +333,8 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
                 self._unserved.add(name)
             except AccessDeniedError:
                 self._keys[name] = AccessDeniedError(
-                    f"{connection.login.user} may not read the sequences in {name}"
+                    f"{connection.login.user} may not read the sequences in {name}. To allow it, "
+                    f"run there: GRANT SELECT ON ALL SEQUENCES IN SCHEMA public TO {connection.login.user}"
                 )
             except StoreError as error:
                 # A migration may hold a lock on a sequence for a while.

@@ -145,3 +145,22 @@ def test_the_superuser_of_a_container_is_read_from_its_configuration(tmp_path, m
         access = locate("db", StoreType.POSTGRES, DatastoreConfig(), services, None)
         assert [it.user for it in access.administrator_logins()] == ["shop"]
         assert "-U shop" in access.describe().command()
+
+
+def test_the_local_login_is_found_if_the_first_reading_preceded_the_pids(tmp_path):
+    paths = DataPaths(tmp_path)
+    with (
+        postgres() as (process, port),
+        pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port) as admin,
+        closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor,
+    ):
+        admin.run("CREATE TABLE private (id serial)")
+        offer(process, paths, yes=True)
+        known = monitor.services
+        monitor.services = (ServiceTarget(name="db", health_url=f"tcp://127.0.0.1:{port}"),)
+        monitor.run()
+        assert "GRANT SELECT" in str(monitor.unavailable)
+
+        monitor.services = known
+
+        assert (monitor.run(), monitor.unavailable) == ([], [])
