@@ -65,7 +65,12 @@ def undo_step(account: IncidentSummary) -> str:
     """Return how a person undoes the incident's blamed change, or "" if there is none to undo."""
     change = change_to_undo(account)
     if change is None:
-        return ""
+        refusal = next(iter(_refusals(account).values()), "")
+        return (
+            to_plain_line(f"fix this by hand; the automatic fix was refused: {refusal}")
+            if refusal
+            else ""
+        )
     if len(change.undo_command) > MAX_HEADLINE_COMMAND:
         return f"run the undo command that {COMMAND} change show {change.short_id} prints"
     return to_plain_line(manual_undo(change)) or _undo_by_id(change.short_id, change.service)
@@ -91,11 +96,25 @@ def _undo_by_id(short_id: str, service: str) -> str:
 
 
 def change_to_undo(account: IncidentSummary) -> ShownChange | None:
-    """Return the blamed change that a person should undo, or None if all are undone."""
+    """Return the blamed change that a person should undo, or None if all are undone.
+
+    An undo that the actuator refused could do the same harm by hand, so it is not recommended.
+    """
     blamed = account.what_changed.blamed if account.what_changed is not None else ()
-    left = [it for it in blamed if not it.reverted_ms]
+    left = [it for it in blamed if not it.reverted_ms and it.service not in _refusals(account)]
     # An owner would undo the command of any other change of the same deployment.
     return min(left, key=lambda it: (it.owner is None, not it.undo_command), default=None)
+
+
+def _refusals(account: IncidentSummary) -> dict[str, str]:
+    """Return why the actuator refused a fix, for each service with a blamed change that it could undo."""
+    blamed = account.what_changed.blamed if account.what_changed is not None else ()
+    services = {it.service for it in blamed if not it.reverted_ms and it.owner is None}
+    return {
+        it.service: it.why
+        for it in account.deeds
+        if it.was_refused and it.why and it.service in services
+    }
 
 
 def _uncut_undo_command(change: ShownChange) -> str:

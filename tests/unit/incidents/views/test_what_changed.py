@@ -11,14 +11,19 @@ from controlroom.shared.command_rules import describe_plan
 from engine.changes.model import Change, JudgedChange
 from engine.changes.observer import ChangeOwner
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import ChangeKind, RevertChange
+from engine.core.types import ChangeInitiator, ChangeKind, RevertChange
 from engine.incidents.change_history import FILE_NAME, with_current_entries
 from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.blocks import Code
 from engine.incidents.postmortem.change_blocks import change_blocks, undo_items
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
-from engine.incidents.views.change_facts import change_warnings, with_changes
+from engine.incidents.views.change_facts import (
+    change_facts,
+    change_warnings,
+    undo_step,
+    with_changes,
+)
 from engine.incidents.views.situation import troubles
 from engine.incidents.views.summaries import closed_incident_summaries
 from engine.incidents.views.undo_plans import describe_undo_plan
@@ -43,6 +48,7 @@ from engine.notify.summary.change_text import (
     shown_change,
 )
 from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.model import IncidentAction
 from engine.stream.changes import ChangeHistory
 from tests.cluster_harness import restart
 from tests.console_text import incident_text
@@ -343,3 +349,15 @@ def test_equal_changes_are_separate_edits_if_their_owners_or_their_undos_differ(
     edits = shared_edits(map(shown_change, entries))
 
     assert [[it.service for it in edit] for edit in edits] == [[WEB, DB], [WORKER], [WIKI]]
+
+
+def test_an_undo_that_the_actuator_refused_is_not_recommended(failing: FailingSite) -> None:
+    facts(failing, history(failing.blamed(undo_command="git checkout old")))
+    why = "the undo would overwrite data.db"
+    refused = IncidentAction(ChangeInitiator.SWARM, WEB, "tried", why=why, was_refused=True)
+    summary = replace(*failing.impact.told.values(), deeds=(refused,))
+
+    assert undo_step(summary).endswith(why)
+    assert "git checkout" not in str(
+        [*change_facts(summary, is_for_person=True), *undo_items(summary)]
+    )
