@@ -19,6 +19,7 @@ from engine.changes.access.attributes import CAPABILITIES
 from engine.changes.access.git import Git
 from engine.changes.access.users import NOBODY, User, controller_of, parse_user
 from engine.changes.read.host.processes import writable_files
+from engine.changes.read.host.tracked_secrets import has_secret
 from engine.checks.host.read import proc
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
@@ -226,6 +227,8 @@ class _Checkout:
             return
         is_edit = found.kind is EntryKind.FILE
         mode = found.mode & 0o777 if is_edit else parent.mode & 0o664
+        if not is_edit and has_secret(difference.name, read_start(source)):
+            mode &= 0o660  # git does not record who could read the deleted file.
         if not is_edit or difference.mode != difference.saved_mode:
             mode = (
                 mode | (mode & 0o444) >> 2 if difference.saved_mode == _EXECUTABLE else mode & 0o666

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from engine.changes.access.users import writer_of
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory, is_release_link
 from engine.changes.observer import Part
@@ -114,6 +115,9 @@ def checkout_part(
         step = git.describe_range(checkout, old, head.commit)
     # Unlike git reset, this command refuses to overwrite an ignored file such as a database.
     switch = ("checkout", "--no-overwrite-ignore", *(("-B", head.branch) if head.branch else ()))
+    # git refuses to work as root in another user's checkout.
+    owner = writer_of(checkout)
+    as_owner = ("sudo", "-u", user_name(owner.uid).replace("uid ", "#")) if owner else ()
     part = Part(
         service=service,
         kind=ChangeKind.RELEASE,
@@ -124,7 +128,7 @@ def checkout_part(
         changed_ms=head.changed_ms,
         restore={"checkout": checkout, "commit": head.commit, "branch": head.branch},
         is_read_only=not all(os.access(it, os.W_OK) for it in (checkout, f"{checkout}/.git")),
-        undo_command=shlex.join(("git", "-C", checkout, *switch, head.commit)),
+        undo_command=shlex.join((*as_owner, "git", "-C", checkout, *switch, head.commit)),
         details=step.details,
         has_migration=step.has_migration,
     )

@@ -86,3 +86,8 @@ def _digests(path: str, content: bytes) -> list[str]:
     )
     found = secrets_in(part, only_certain=not has_variables)
     return sorted(hashlib.sha256(repr(it).encode()).hexdigest()[:16] for it in found)
+
+
+def has_secret(path: str, content: bytes) -> bool:
+    """Check whether a file of a checkout is a settings file with a secret."""
+    return _is_settings(path) and bool(_digests(path, content[:MAX_FILE_BYTES]))

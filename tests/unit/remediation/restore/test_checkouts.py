@@ -182,3 +182,16 @@ async def test_a_file_that_is_swapped_after_the_check_of_its_owner_is_not_used(r
 
     monkeypatch.setattr(UndoPlan, "stage", swap_and_stage)
     await assert_refused(root, current, saved, "did not produce")
+
+
+async def test_a_deleted_file_with_a_secret_does_not_return_readable_by_all(root):
+    root.chmod(0o755)
+    saved = commit(root, "echo PASSWORD=plum-tree7 >.env; chmod 600 .env; echo 1 >page")
+    await undo(commit(root, "rm .env page"), saved)
+    assert [(root / it).stat().st_mode & 0o777 for it in (".env", "page")] == [0o640, 0o644]
+
+
+@needs_root
+def test_the_command_for_people_runs_as_the_owner_of_the_checkout(root):
+    os.chown(root, UID, UID)
+    assert commit(root, "echo 1 >page", UID).undo_command.startswith("sudo -u ")
