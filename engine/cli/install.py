@@ -1,5 +1,6 @@
 """Installs and uninstalls the engine as a service, with systemd, Docker Compose or Kubernetes."""
 
+import os
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -94,6 +95,11 @@ def uninstall_engine(config: Path) -> int:
     if left:
         print(f"not removed (settings, ledger, keys and tokens): {', '.join(left)}")
         print(_how_to_remove(config, left))
+    if os.access(paths.credentials, os.R_OK) and any(paths.credentials.iterdir()):
+        print(
+            "not removed: the monitoring accounts in your data stores. docs/how-to/datastores.md "
+            "has the statements that remove them"
+        )
     if shared := leftovers.shared_directories():
         print(
             f"the other files in {' and '.join(map(str, shared))} are shared with your other "

@@ -218,11 +218,15 @@ async def execute_requests(
     """Execute the fixes that agents request, concurrently, and report their outcomes to the ledger."""
     slots = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
     orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_QUEUED_REQUESTS)
+    queued: set[bytes] = set()
 
     def take(_subject: str, payload: bytes) -> None:
+        if payload in queued:
+            return  # Each agent resends its request until the outcome is reported.
         if orders.full():
             log.warning("order_dropped", waiting=orders.qsize())
         else:
+            queued.add(payload)
             orders.put_nowait(payload)
 
     async def obey() -> None:
@@ -231,6 +235,7 @@ async def execute_requests(
         while True:
             await slots.acquire()
             order = await orders.get()
+            queued.discard(order)
             await check_freeze()
             tasks.create_task(actuator.obey(order)).add_done_callback(lambda _: slots.release())
 
