@@ -345,3 +345,11 @@ def test_a_restarted_service_whose_requests_all_fail_has_not_recovered() -> None
     site.heal()
     site.run(20)
     assert site.incidents[0].status.is_closed
+
+
+def test_a_fix_after_which_all_requests_keep_failing_is_escalated() -> None:
+    site = Site()
+    site.kill(WEB)
+    restart_and_heal(site).failing_per_s = 10
+    run_until(site, IncidentStatus.HANDED_OVER, 180)
+    assert effect(site) is FixEffect.NO_RECOVERY
