@@ -466,7 +466,8 @@ def _summary(
         if stage is not NotificationStage.OVER
     ]
     over = len(cases) - len(open_ones)
-    ended = (NotificationField(FieldLabel.RESOLVED, f"{over} of {len(cases)}"),) if over else ()
+    label = "Closed" if any(it.is_unverified for it in cases) else FieldLabel.RESOLVED
+    ended = (NotificationField(label, f"{over} of {len(cases)}"),) if over else ()
     if not open_ones:
         told = tuple(
             NotificationField(case.title, _numbered(case, case.how)) for case in cases if case.how

@@ -207,7 +207,8 @@ def _make_directory(path: Path, user: int, group: int, mode: int) -> None:
 
 def _remove(path: Path) -> None:
     target = str(path.readlink()) if path.is_symlink() else ""
-    log.warning("foreign_file_removed", name=path.name, link_target=target)
+    if path.suffix != ".sock":  # The engine itself links to the sockets of isolated agents.
+        log.warning("foreign_file_removed", name=path.name, link_target=target)
     if stat.S_ISDIR(path.lstat().st_mode):
         shutil.rmtree(path)
     else:
