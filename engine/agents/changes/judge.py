@@ -134,14 +134,17 @@ class ChangeJudge:
         records = {it: record for it in readings.changes if (record := self._record(it))}
         kinds = tuple(it.kind for it in records.values())
         earlier = self._window.changes.suspicions.get(readings.change)
+        is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if earlier is not None and self._is_being_undone(readings.change):
             # A half-restored service says nothing about the change.
             judgement, standing = earlier.judgement, earlier.standing
         elif readings.is_superseded:
             judgement, standing = self._judge_superseded(readings, kinds, newer, now_ms)
+        elif is_reverted:
+            # The ledger can show the undo before the readings do, which then measure the old version.
+            judgement, standing = UNDECIDED
         else:
             judgement, standing = self._judge_current(readings, kinds, now_ms)
-        is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if is_reverted or any(map(_is_own, records.values())):
             standing = Standing.CLEARED
         is_requested = not (is_reverted or readings.is_superseded) and any(

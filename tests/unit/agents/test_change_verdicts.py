@@ -573,3 +573,19 @@ def test_a_release_that_makes_a_busy_route_hang_is_unhealthy():
     site.run(25)
     site.traffic.routes = (*routes, *[PAGE] * 10)
     assert verdict_of(site, change) == (UNHEALTHY, Reason.ERRORS)
+
+
+def test_an_undone_change_gets_no_credit_for_the_recovery_before_the_undo_is_observed():
+    site = DeployedSite(per_s=0)
+    change = site.deploy(service=WORKER)
+    site.crash(WORKER)
+    site.run_until(lambda: site.incidents and site.incidents[0].attempt.certificate, 120)
+    site.harness.key = site.incidents[0].key
+    given = site.agreed(change).reason
+
+    site.load(WORKER, works, "1")
+    site.harness.act()
+    site.run(120, step_s=2)
+
+    assert site.agreed(change).reverted_by
+    assert (site.agreed(change).verdict, site.agreed(change).reason) == ("unhealthy", given)
