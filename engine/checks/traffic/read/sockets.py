@@ -56,9 +56,7 @@ class SocketCollector(Collector):
                 service=service.name,
                 listens=bool(listening.ports) or listening.has_unix_socket,
                 is_accepting=any(it.listens for it in incoming[service])
-                and not any(
-                    it.unread and (it.listens or it.owes_response) for it in incoming[service]
-                ),
+                and not any(_is_stuck(it, service) for it in incoming[service]),
                 waits_for=self._waits[service][1] if service in self._waits else None,
             )
             for service, listening in self._listening.items()
@@ -84,6 +82,17 @@ class SocketCollector(Collector):
             own = [it for it in table if it.inode in inodes]
             if wait := awaited_peer(service.name, reader.processes(service.name), own, brokers):
                 self._waits[service] = (now_ms, wait)
+
+
+def _is_stuck(incoming: TcpSocket, service: ServiceTarget) -> bool:
+    """Check whether a client has reached ``service`` and waits for it.
+
+    A proxy or a broker leaves a request that it has read unanswered while it waits for others.
+    """
+    is_store = service.kind not in ("http", "redis") and incoming.port not in BROKER_PORTS
+    if incoming.unread:
+        return incoming.listens or incoming.owes_response
+    return is_store and not incoming.listens and incoming.owes_response
 
 
 def _socket_tables(services: Sequence[ServiceTarget]) -> dict[ServiceTarget, list[TcpSocket]]:

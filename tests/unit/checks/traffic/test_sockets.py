@@ -1,5 +1,6 @@
 """Readings of real processes that wait for a server, hang or are idle."""
 
+import os
 import socket
 import subprocess
 import sys
@@ -37,8 +38,12 @@ def service(peer_port: int, calls: int) -> Iterator[tuple[int, int]]:
             process.kill()
 
 
-def read_until(pid: int, condition: Callable[[ServiceSockets], object]) -> ServiceSockets:
-    context = CheckContext(now_ms=1, services=(ServiceTarget(name="web", pids=(pid,)),), deep=True)
+def read_until(
+    pid: int, condition: Callable[[ServiceSockets], object], kind: str = "http"
+) -> ServiceSockets:
+    context = CheckContext(
+        now_ms=1, services=(ServiceTarget(name="web", kind=kind, pids=(pid,)),), deep=True
+    )
     for _ in range(300):
         (reading,) = SocketCollector().collect(context).sockets
         if condition(reading):
@@ -80,3 +85,15 @@ def test_ordinary_waits_do_not_count(
     worker = ProcessState(pid=7, name="web", state="sleeping", threads=threads, waits_for=(peer,))
     call = TcpSocket(1, 40_000, peer.address, sent_last=sent_last, quiet_ms=quiet_ms)
     assert (awaited_peer("web", [worker], [call], ()) is not None) is waits
+
+
+def test_a_data_store_that_reads_a_request_and_never_answers_is_not_unreached() -> None:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as store,
+        socket.create_connection(store.getsockname()) as client,
+        store.accept()[0] as accepted,
+    ):
+        time.sleep(0.05)  # The kernel orders the handshake and the request by clock ticks.
+        client.send(b"query")
+        accepted.recv(5)
+        assert read_until(os.getpid(), lambda it: not it.is_accepting, "postgres").listens
