@@ -26,12 +26,13 @@ import pytest
 import pytest_asyncio
 
 from chaos.drill.observation import LedgerTail
+from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind
-from engine.stream.commands import Operator
+from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.connection import LinkEvent, StateReceived
 from engine.stream.remote import find_remote_engine
 from engine.stream.saved_engines import SavedEngines
@@ -250,9 +251,9 @@ async def test_the_llm_worker_receives_its_guardrail_and_knowledge_base(deployed
     assert named["Value"] == deployed.outputs["Ic-local-Bedrock"]["KnowledgeBaseId"]
 
 
-async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_task_has(
-    deployed: Deployed, local: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
+@contextlib.contextmanager
+def tunnel(deployed, local, monkeypatch, tmp_path):
+    """Yield the engine as the operator's machine reaches it, and the tunnel's port."""
     for name, value in deployed.aws.environment().items():
         monkeypatch.setenv(name, value)
     cloud, engines = AwsAccountClient(boto3.Session(), poll_s=0.05), deployed.engines
@@ -263,6 +264,13 @@ async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_t
     with open_tunnel(cloud, NAMES, port, tmp_path / "log", lambda _: None):
         engine = find_remote_engine(f"{NAMES.prefix}@wss://127.0.0.1:{port}", engines=engines)
         assert engine is not None
+        yield engine, port
+
+
+async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_task_has(
+    deployed: Deployed, local: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    with tunnel(deployed, local, monkeypatch, tmp_path) as (engine, port):
         frozen: list[bool] = []
 
         def seen(event: LinkEvent) -> None:
@@ -289,7 +297,7 @@ async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_t
 
 
 async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actuator_are_killed(
-    deployed: Deployed,
+    deployed: Deployed, local, monkeypatch, tmp_path
 ) -> None:
     await deployed.recovered(deployed.fall_ill(), closed=0)
     [incident] = deployed.council.incidents.values()
@@ -306,6 +314,24 @@ async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actua
     # certificate.
     await until(lambda: deployed.operator("freeze").stdout.startswith("frozen"), 30)
     sick = deployed.fall_ill()
+    # The fault has returned soon after its fix, so the actuator needs the operator's signature.
+    asks = IncidentStatus.AWAITING_APPROVAL
+    await deployed.until(
+        lambda: any(it.status is asks for it in deployed.council.open_incidents), 90
+    )
+    [incident] = deployed.council.open_incidents
+    plan = incident.attempt.live.plan
+    assert plan.approval_reasons == ("fault-returned",)
+    shown = DisplayedPlan(
+        incident.key,
+        incident.version,
+        plan_digest(plan).hex(),
+        plan.not_after_ms,
+        incident.attempt.number,
+    )
+    with tunnel(deployed, local, monkeypatch, tmp_path) as (engine, _):
+        reply = await engine.say(partial(engine.operator().approve, shown, SystemClock().unix_ms()))
+        assert reply.accepted, reply.reason
     await deployed.until(lambda: "order_not_now" in deployed.log_of(ACTUATOR), 90)
     assert deployed.pid(WATCHED) == sick
     assert deployed.executed("diagnosis-1") > before
