@@ -24,7 +24,6 @@ PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py",
 STORY = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
     "Incident 1 of 3: a crash",
-    "payments is broken: exited: signal 9",
     "detected      ",
     "confirmed     ",
     "diagnosed     ",
@@ -152,9 +151,12 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
         code, left = up.end(signal.SIGTERM)
 
     story = up.output.read_text()
-    places = [story.find(text) for text in STORY]
-    assert places == sorted(places), story
-    assert -1 not in places, story
+    rest = story
+    for text in STORY:
+        _, found, rest = rest.partition(text)
+        assert found, f"{text!r} is missing or out of order in:\n{story}"
+    # A refused health check and the exit status race each other, and both race the detection.
     assert -1 < story.find("swarm         ready") < story.find("payments is broken"), story
+    assert "exited: signal 9" in story.partition("Incident 1 is over")[0], story
     assert (code, left) == (0, set())
     assert not up.paths.root.exists()
