@@ -294,7 +294,9 @@ class ChangeTracker:
             self._keep(history, part, now_ms)
         else:
             # A copied file or an old image can carry a time long before the change.
-            at_ms = min(part.changed_ms, now_ms) if is_recent else now_ms
+            # A time that has not advanced belongs to an earlier version.
+            is_dated = is_recent and (old is None or part.changed_ms > old.changed_ms)
+            at_ms = min(part.changed_ms, now_ms) if is_dated else now_ms
             self._hold(_Difference(key, part, at_ms or now_ms, observer), now_ms)
 
     def _see_removal(self, key: PartKey, observer: str, now_ms: int) -> None:

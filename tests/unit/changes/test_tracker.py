@@ -141,6 +141,17 @@ def test_a_copied_file_with_an_old_time_is_dated_by_the_reading(machine: Machine
     assert machine.read(file("b", changed_ms=5))[0].record.at_ms == machine.now_ms
 
 
+def test_a_change_that_keeps_the_earlier_versions_time_is_dated_by_the_reading(
+    machine: Machine,
+) -> None:
+    created_ms = machine.now_ms
+    machine.read(file("a", changed_ms=created_ms))
+
+    (change,) = machine.read(file("b", changed_ms=created_ms), after_ms=MINUTE_MS)
+
+    assert change.record.at_ms == machine.now_ms
+
+
 def test_a_part_that_is_seen_late_keeps_earlier_states_usable(machine: Machine) -> None:
     machine.read(file("a"))
     good = machine.state()
