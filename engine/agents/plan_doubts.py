@@ -66,8 +66,11 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
     if suspected.kind not in _SYMPTOM_KINDS:
         return None
     if _is_unreached_store(service, window, now_ms):
-        why = "it is running and listening, and no connection waits for it"
         step = f"check the firewall rules and the network path to {service}"
+        if window.checks.sockets(service, now_ms).owes_response:
+            why = "it is running and listening, and only an unanswered message suggests a hang"
+            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
+        why = "it is running and listening, and no connection waits for it"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
     if _reports_backend_failures(service, window, now_ms):
         why = "it responds, and reports that a backend fails"

@@ -200,11 +200,11 @@ class RecoveryEvidence:
         return failed_ms if failed_ms > served_ms else 0
 
     def _last_failed_request_ms(self, service: ServiceName, now_ms: int) -> int:
-        """Return when the newest logged requests of ``service`` all failed, or 0 if one succeeded.
+        """Return when the newest logged requests of ``service`` failed, or 0 if most succeeded.
 
         This shows a failure before there are enough requests for a finding.
         """
         for step in self._window.checks.requests.since(now_ms - WINDOW_MS):
             if step.target == service:
-                return step.at_ms if step.failed == step.requests else 0
+                return step.at_ms if step.requests <= 2 * step.failed else 0
         return self._failed_requests_ms.get(service, 0)

@@ -47,3 +47,5 @@ class ServiceSockets(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     is_accepting: bool = False
     """Whether it listens on a TCP port, and has accepted and read everything that reached it there."""
     waits_for: PeerWait | None = None
+    owes_response: bool = False
+    """Whether a data store has left a client's last message unanswered. A standby expects no answer."""

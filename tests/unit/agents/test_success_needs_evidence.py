@@ -18,6 +18,7 @@ from engine.core.types import (
     AssessmentVerdict,
     Policy,
     RemediationPlan,
+    RestartService,
     ServiceName,
     SignalId,
     SignalKind,
@@ -308,6 +309,19 @@ def test_a_database_behind_a_firewall_is_not_restarted_and_a_hung_one_is(
     assert bool(site.actions) is not is_hidden
 
 
+def test_an_unanswered_message_alone_does_not_restart_a_database_unattended() -> None:
+    site = Site()
+    site.sockets = (
+        ServiceSockets(service=DB, listens=True, is_accepting=True, owes_response=True),
+    )
+    for result in [HealthCheckResult.WELL] * 2 + [HealthCheckResult.SILENT] * 16:
+        for window in site.windows:
+            window.add(HealthObservation(site.now_ms, DB, result))
+        site.run(2)
+    assert site.incidents[0].status is IncidentStatus.AWAITING_APPROVAL
+    assert [(type(it), it.service) for it in site.actions] == [(RestartService, DB)]
+
+
 @pytest.mark.parametrize(("last_failure_s", "had_recovered"), [(27, False), (12, True)])
 def test_a_pause_between_failures_does_not_take_the_credit_from_a_fix(
     last_failure_s: int, had_recovered: bool
@@ -336,10 +350,13 @@ def test_errors_that_are_noticed_late_do_not_end_an_incident_as_another_fault() 
     assert not site.incidents[0].status.is_closed
 
 
-def test_a_restarted_service_whose_requests_all_fail_has_not_recovered() -> None:
+@pytest.mark.parametrize("failing_of_ten", [10, 8])
+def test_a_restarted_service_whose_requests_mostly_fail_has_not_recovered(
+    failing_of_ten: int,
+) -> None:
     site = Site()
     site.kill(WEB)
-    restart_and_heal(site).failing_per_s = 10
+    restart_and_heal(site).failing_per_s = failing_of_ten
     site.run(25)
     assert not site.incidents[0].status.is_closed
     site.heal()

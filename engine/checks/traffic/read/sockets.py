@@ -56,8 +56,11 @@ class SocketCollector(Collector):
                 service=service.name,
                 listens=bool(listening.ports) or listening.has_unix_socket,
                 is_accepting=any(it.listens for it in incoming[service])
-                and not any(_is_stuck(it, service) for it in incoming[service]),
+                and not any(
+                    it.unread and (it.listens or it.owes_response) for it in incoming[service]
+                ),
                 waits_for=self._waits[service][1] if service in self._waits else None,
+                owes_response=any(_awaits_store(it, service) for it in incoming[service]),
             )
             for service, listening in self._listening.items()
         )
@@ -84,14 +87,12 @@ class SocketCollector(Collector):
                 self._waits[service] = (now_ms, wait)
 
 
-def _is_stuck(incoming: TcpSocket, service: ServiceTarget) -> bool:
-    """Check whether a client has reached ``service`` and waits for it.
+def _awaits_store(incoming: TcpSocket, service: ServiceTarget) -> bool:
+    """Check whether ``service`` is a data store that has not answered a client's last message.
 
     A proxy or a broker leaves a request that it has read unanswered while it waits for others.
     """
     is_store = service.kind not in ("http", "redis") and incoming.port not in BROKER_PORTS
-    if incoming.unread:
-        return incoming.listens or incoming.owes_response
     return is_store and not incoming.listens and incoming.owes_response
 
 

@@ -87,7 +87,7 @@ def test_ordinary_waits_do_not_count(
     assert (awaited_peer("web", [worker], [call], ()) is not None) is waits
 
 
-def test_a_data_store_that_reads_a_request_and_never_answers_is_not_unreached() -> None:
+def test_a_data_store_that_reads_a_request_and_never_answers_owes_a_response() -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as store,
         socket.create_connection(store.getsockname()) as client,
@@ -96,4 +96,4 @@ def test_a_data_store_that_reads_a_request_and_never_answers_is_not_unreached() 
         time.sleep(0.05)  # The kernel orders the handshake and the request by clock ticks.
         client.send(b"query")
         accepted.recv(5)
-        assert read_until(os.getpid(), lambda it: not it.is_accepting, "postgres").listens
+        assert read_until(os.getpid(), lambda it: it.owes_response, "postgres").is_accepting
