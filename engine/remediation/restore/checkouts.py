@@ -227,8 +227,13 @@ class _Checkout:
             return
         is_edit = found.kind is EntryKind.FILE
         mode = found.mode & 0o777 if is_edit else parent.mode & 0o664
+        gid = owner.gid
         if not is_edit and has_secret(difference.name, read_start(source)):
-            mode &= 0o660  # git does not record who could read the deleted file.
+            # git does not record who could read the deleted file, but the service must still read it.
+            service = self._observed if os.geteuid() == 0 and mode & 0o004 else None
+            mode &= 0o660
+            if service and service.uid != owner.uid and gid not in (service.gid, *service.groups):
+                gid, mode = service.gid, mode & 0o600 | 0o040
         if not is_edit or difference.mode != difference.saved_mode:
             mode = (
                 mode | (mode & 0o444) >> 2 if difference.saved_mode == _EXECUTABLE else mode & 0o666
@@ -238,7 +243,7 @@ class _Checkout:
             raise ActionRefusedError(
                 f"{path} has privileges that the undo cannot give to other code"
             )
-        access = {"uid": owner.uid, "gid": owner.gid, "mode": mode, "attributes": attributes}
+        access = {"uid": owner.uid, "gid": gid, "mode": mode, "attributes": attributes}
         staged = self._plan.stage(source)
         if not staged.has_content_of(
             new

@@ -4,9 +4,10 @@ import os
 import posixpath
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.users import writer_of
+from engine.changes.access.users import User, writer_of
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory, is_release_link
 from engine.changes.observer import Part
@@ -102,9 +103,16 @@ def link_part(
 
 
 def checkout_part(
-    service: str, checkout: str, earlier: Part | None, paths: WatchedPaths
+    service: str,
+    checkout: str,
+    earlier: Part | None,
+    paths: WatchedPaths,
+    observed: User | None = None,
 ) -> Part | None:
-    """Return a git checkout as a part, with the commits since ``earlier``, or None if it has no commit."""
+    """Return a git checkout as a part, with the commits since ``earlier``, or None if it has no commit.
+
+    ``observed`` is the user that runs the service.
+    """
     head = git.read_head(checkout, paths)
     if head is None:
         return None
@@ -115,9 +123,6 @@ def checkout_part(
         step = git.describe_range(checkout, old, head.commit)
     # Unlike git reset, this command refuses to overwrite an ignored file such as a database.
     switch = ("checkout", "--no-overwrite-ignore", *(("-B", head.branch) if head.branch else ()))
-    # git refuses to work as root in another user's checkout.
-    owner = writer_of(checkout)
-    as_owner = ("sudo", "-u", user_name(owner.uid).replace("uid ", "#")) if owner else ()
     part = Part(
         service=service,
         kind=ChangeKind.RELEASE,
@@ -128,11 +133,26 @@ def checkout_part(
         changed_ms=head.changed_ms,
         restore={"checkout": checkout, "commit": head.commit, "branch": head.branch},
         is_read_only=not all(os.access(it, os.W_OK) for it in (checkout, f"{checkout}/.git")),
-        undo_command=shlex.join((*as_owner, "git", "-C", checkout, *switch, head.commit)),
+        undo_command=shlex.join((*_git_command(checkout, observed), *switch, head.commit)),
         details=step.details,
         has_migration=step.has_migration,
     )
     return with_checkout_risks(part, earlier, paths)
+
+
+def _git_command(checkout: str, observed: User | None) -> tuple[str, ...]:
+    """Return the words that run git as a user who may write ``checkout``.
+
+    Root must not run the filters that such a user can configure.
+    """
+    writer = writer_of(checkout, observed)
+    if writer is None:
+        return ("git", "-C", checkout)
+    as_writer = ("sudo", "-u", user_name(writer.uid).replace("uid ", "#"), "git", "-C", checkout)
+    with suppress(OSError):
+        if Path(checkout).stat().st_uid != writer.uid:
+            return (*as_writer, "-c", f"safe.directory={checkout}")
+    return as_writer
 
 
 def runs_from(pids: Sequence[int], link: str) -> bool:

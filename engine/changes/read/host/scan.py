@@ -375,7 +375,9 @@ class ServiceScan:
             ]
         for checkout in checkouts:
             is_served = any(is_within(os.path.realpath(it), checkout) for it in roots)
-            part = releases.checkout_part(self.name, checkout, earlier.get(checkout), self.paths)
+            part = releases.checkout_part(
+                self.name, checkout, earlier.get(checkout), self.paths, self.user
+            )
             self._add(part, Loading.AT_ONCE if is_served else Loading.UNKNOWN)
         return checkouts
 

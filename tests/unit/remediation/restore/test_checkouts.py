@@ -1,6 +1,7 @@
 """What the undo of a git checkout keeps, refuses and asks about."""
 
 import os
+import shlex
 import shutil
 import sqlite3
 from contextlib import closing, suppress
@@ -8,6 +9,10 @@ from contextlib import closing, suppress
 import pytest
 from msgspec.structs import replace
 
+from engine.changes.access.users import User
+from engine.changes.read.files import FileReader, user_name
+from engine.changes.read.host.releases import checkout_part
+from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.undo_risks import undo_risks
 from engine.remediation.orchestrators.restorer import PartChange
@@ -195,3 +200,23 @@ async def test_a_deleted_file_with_a_secret_does_not_return_readable_by_all(root
 def test_the_command_for_people_runs_as_the_owner_of_the_checkout(root):
     os.chown(root, UID, UID)
     assert commit(root, "echo 1 >page", UID).undo_command.startswith("sudo -u ")
+
+
+@needs_root
+def test_the_command_for_a_shared_checkout_works_as_the_services_user(root):
+    commit(root, "echo 1 >page")
+    shell(root, f"chgrp -R {UID} .; chmod -R g+rwX .")
+    part = checkout_part("shop", str(root), None, WatchedPaths(FileReader()), User(UID, UID))
+    sudo, _, user, *command = shlex.split(part.undo_command)
+    assert (sudo, user) == ("sudo", user_name(UID).replace("uid ", "#"))
+    shell(root, shlex.join(command), UID)
+
+
+@needs_root
+async def test_the_service_can_read_a_restored_secret_in_a_checkout_of_root(root):
+    root.chmod(0o755)
+    saved = commit(root, "echo PASSWORD=plum-tree7 >.env")
+    current = commit(root, "rm .env")
+    await undo(replace(current, restore={**current.restore, "user": f"{UID}:{UID}"}), saved)
+    status = (root / ".env").stat()
+    assert (status.st_uid, status.st_gid, status.st_mode & 0o777) == (0, UID, 0o640)
