@@ -19,6 +19,7 @@ from engine.notify.engine_status import (
     NotificationField,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, to_plain_line
+from engine.notify.summary.actions import refused_undos
 from engine.notify.summary.change_text import (
     change_statement,
     manual_undo,
@@ -84,9 +85,10 @@ def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> E
     incident = machine.incidents.get(IncidentKey(alarm.incident))
     if incident is None or alarm.kind != "handed-over":
         return alarm
+    refused = {it.service for attempt in incident.attempts for it in refused_undos(attempt)}
     for cited in cited_changes(incident, machine.genesis.f):
         agreed = find_change(machine, Digest(bytes.fromhex(cited)))
-        if agreed is not None and agreed.reverted_by is None:
+        if agreed is not None and not (agreed.reverted_by or agreed.record.service in refused):
             return replace(alarm, remedy=_undo_by_id(cited[:SHORT_ID_CHARS], agreed.record.service))
     return alarm
 
@@ -107,13 +109,13 @@ def change_to_undo(account: IncidentSummary) -> ShownChange | None:
 
 
 def _refusals(account: IncidentSummary) -> dict[str, str]:
-    """Return why the actuator refused a fix, for each service with a blamed change that it could undo."""
+    """Return why the actuator refused an undo, for each service with a blamed change that it could undo."""
     blamed = account.what_changed.blamed if account.what_changed is not None else ()
     services = {it.service for it in blamed if not it.reverted_ms and it.owner is None}
     return {
         it.service: it.why
         for it in account.deeds
-        if it.was_refused and it.why and it.service in services
+        if it.is_refused_undo and it.why and it.service in services
     }
 
 

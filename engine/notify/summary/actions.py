@@ -10,12 +10,15 @@ from engine.core.types import (
     ChangeKind,
     OutcomeKind,
     Repair,
+    RevertChange,
+    RollBack,
     ServiceChangeKind,
     ServiceChangeObserved,
 )
 from engine.notify.summary.change_text import as_one_change, describe_shown_change, shared_edits
 from engine.notify.summary.model import CommitRange, IncidentAction, PrecedingChange
 from engine.notify.summary.phrases import CHANGE_PHRASES, describe_action
+from engine.remediation.actuator.authorization import PLAN_EXPIRED
 from engine.stream.changes import WhatChanged
 
 CHANGE_LOOKBACK_MS = 3_600_000
@@ -138,6 +141,13 @@ def failed_actions(attempt: Attempt) -> tuple[Repair, ...]:
     return attempt.certificate.plan.actions[:1]
 
 
+def refused_undos(attempt: Attempt) -> tuple[Repair, ...]:
+    """Return the undos of changes that the actuator refused, unless their plan had merely expired."""
+    if attempt.may_have_acted or attempt.why_not == PLAN_EXPIRED:
+        return ()
+    return tuple(it for it in failed_actions(attempt) if isinstance(it, RevertChange | RollBack))
+
+
 def actions_taken(
     incident: IncidentLifecycleState,
     council: IncidentStateMachine | None,
@@ -183,6 +193,7 @@ def actions_taken(
                 attempt.why_not if was_refused else why,
                 attempt.number,
                 was_refused,
+                action in refused_undos(attempt),
             )
     yield from others
 

@@ -119,6 +119,8 @@ class IncidentAction(SummaryStruct, frozen=True):
     """Number of the remediation attempt in which the swarm took the action."""
     was_refused: bool = False
     """Whether the actuator refused the action, so that it changed nothing."""
+    is_refused_undo: bool = False
+    """Whether the action is the undo of a change, and the actuator objected to that undo itself."""
 
 
 class PrecedingChange(SummaryStruct, frozen=True):

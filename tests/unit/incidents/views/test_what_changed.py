@@ -11,7 +11,13 @@ from controlroom.shared.command_rules import describe_plan
 from engine.changes.model import Change, JudgedChange
 from engine.changes.observer import ChangeOwner
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import ChangeInitiator, ChangeKind, RevertChange
+from engine.core.types import (
+    ChangeInitiator,
+    ChangeKind,
+    OutcomeKind,
+    RevertChange,
+    StepFailureExplained,
+)
 from engine.incidents.change_history import FILE_NAME, with_current_entries
 from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.blocks import Code
@@ -49,8 +55,9 @@ from engine.notify.summary.change_text import (
 )
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentAction
+from engine.remediation.actuator.authorization import PLAN_EXPIRED
 from engine.stream.changes import ChangeHistory
-from tests.cluster_harness import restart
+from tests.cluster_harness import ACTUATOR, restart
 from tests.console_text import incident_text
 from tests.example_changes import DIFF, HEALTHY, ROUTE, UNHEALTHY, entry, store
 from tests.unit.agents.checked_site import BEGAN_MS, DB, FLEET, WEB, WIKI, WORKER
@@ -69,13 +76,27 @@ def history(*entries: JudgedChange, since_ms: int = 1, hidden: str = "") -> Chan
 
 
 class FailingSite(DeployedSite):
-    """A site with an escalated incident that blames a package, which cannot be undone."""
+    """A site with an escalated incident that blames a package, which cannot be undone.
 
-    def __init__(self) -> None:
+    With a ``refusal``, it blames a release whose undo the actuator has refused for that reason.
+    """
+
+    def __init__(self, refusal: str = "") -> None:
         super().__init__()
         self.impact = ImpactTracker()
-        self.package = self.deploy(breaks_one_page, kind=ChangeKind.PACKAGE)
-        self.run_until(lambda: self.incidents and not self.incidents[0].status.is_automatic, 300)
+        kind = ChangeKind.RELEASE if refusal else ChangeKind.PACKAGE
+        self.package = self.deploy(breaks_one_page, kind=kind)
+        self.run_until(lambda: self.incidents and self._refuse_until_escalated(refusal), 300)
+
+    def _refuse_until_escalated(self, why: str) -> bool:
+        incident = self.incidents[0]
+        self.harness.key = incident.key
+        if incident.status is IncidentStatus.AWAITING_APPROVAL:
+            self.harness.approve()
+        elif incident.status is IncidentStatus.CERTIFIED:
+            self.harness.say(ACTUATOR, StepFailureExplained(self.harness.certificate_name, 0, why))
+            self.harness.act(OutcomeKind.NOT_DONE)
+        return not incident.status.is_automatic
 
     def blamed(self, **more: object) -> JudgedChange:
         """Return the blamed change as an entry of the change log."""
@@ -354,10 +375,25 @@ def test_equal_changes_are_separate_edits_if_their_owners_or_their_undos_differ(
 def test_an_undo_that_the_actuator_refused_is_not_recommended(failing: FailingSite) -> None:
     facts(failing, history(failing.blamed(undo_command="git checkout old")))
     why = "the undo would overwrite data.db"
-    refused = IncidentAction(ChangeInitiator.SWARM, WEB, "tried", why=why, was_refused=True)
+    refused = IncidentAction(ChangeInitiator.SWARM, WEB, "tried", why=why, is_refused_undo=True)
     summary = replace(*failing.impact.told.values(), deeds=(refused,))
 
     assert undo_step(summary).endswith(why)
     assert "git checkout" not in str(
         [*change_facts(summary, is_for_person=True), *undo_items(summary)]
     )
+
+
+@pytest.mark.parametrize(
+    ("why", "is_recommended"), [("the undo would overwrite data.db", False), (PLAN_EXPIRED, True)]
+)
+def test_only_an_objection_to_the_undo_withdraws_it_from_the_page_and_the_banner(
+    why: str, is_recommended: bool
+) -> None:
+    site = FailingSite(refusal=why)
+
+    page = facts(site, history(site.blamed(undo_command="git checkout old")))
+    notices = Projection(site.council, site.windows[0]).state(site.now_ms).notices
+
+    assert ("git checkout old" in str(page)) is is_recommended
+    assert ("undo change" in str(notices)) is is_recommended
