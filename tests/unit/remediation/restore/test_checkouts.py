@@ -89,6 +89,19 @@ async def test_owners_modes_and_attributes_stay(root):
 
 
 @needs_root
+async def test_another_users_checkout_is_reset_where_setpriv_cannot_change_the_user(
+    root, tmp_path, monkeypatch
+):
+    # BusyBox's setpriv, as on Alpine, rejects --reuid.
+    shell(tmp_path, "printf '#!/bin/sh\\nexit 1\\n' >setpriv; chmod +x setpriv")
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    os.chown(root, UID, UID)
+    saved = commit(root, "echo 1 >a", UID)
+    await undo(commit(root, "echo 2 >a", UID), saved)
+    assert (root / "a").read_text() == "1\n"
+
+
+@needs_root
 async def test_a_directory_that_the_owner_cannot_write_stops_the_undo_before_it_begins(root):
     os.chown(root, UID, UID)
     saved, current = (commit(root, f"mkdir -p d; echo {it} | tee a d/x", UID) for it in "12")
