@@ -180,6 +180,11 @@ def is_effect_of_change(window: SlidingWindow, finding: TrackedFinding) -> bool:
     return False
 
 
+def requested_undo_signals(window: SlidingWindow) -> set[SignalId]:
+    """Return the signals of the deployments whose undo an operator has requested."""
+    return {SignalId(it.service, SignalKind.RELEASE) for it in suspected(window) if it.is_requested}
+
+
 def change_anomalies(window: SlidingWindow) -> Iterator[Anomaly]:
     """Yield an anomaly for each deployment that needs an incident and has none."""
     for it in suspected(window):

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
-from engine.agents.change_suspects import sharing_suspected_release
+from engine.agents.change_suspects import requested_undo_signals, sharing_suspected_release
 from engine.agents.finding_anomalies import VISITORS
 from engine.agents.incident_findings import IncidentFindings
 from engine.agents.logged_causes import find_cause_line
@@ -28,6 +28,7 @@ from engine.agents.stopwatch import Now
 from engine.agents.sustained_anomalies import onsets_ms
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 
@@ -110,6 +111,9 @@ class SymptomAttributor:
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
+            if incident.status in OPERATOR_OWNED_STATUSES:
+                # The agents make no further plan in this incident, so the undo needs its own.
+                explained -= requested_undo_signals(self._window)
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:

@@ -4,7 +4,12 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.change_suspects import CODE_KINDS, sharing_suspected_release, suspected
+from engine.agents.change_suspects import (
+    CODE_KINDS,
+    requested_undo_signals,
+    sharing_suspected_release,
+    suspected,
+)
 from engine.agents.changes.other_causes import KILLED, last_exit
 from engine.agents.diagnosis import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 from engine.agents.direct_causes import DirectCause, with_dependencies
@@ -39,6 +44,9 @@ def suspected_change(
     if window.awaits_all and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
         return None  # No verdict covers a leak of files, which the demo shop rolls back unjudged.
     near = _possible_causes(incident, machine)
+    # An incident that was opened for a requested undo may share its cause with an escalated one.
+    opening_signals = {it.signal for it in incident.anomalies}
+    near |= {it.service for it in requested_undo_signals(window) & opening_signals}
     for it in suspected(window, near | sharing_suspected_release(window, near)):
         is_ruled_out = cause is not None and cause.is_confirmed and cause.service != it.service
         if it.is_requested or not is_ruled_out:

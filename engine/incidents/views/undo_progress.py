@@ -125,5 +125,6 @@ def _incident_of(
         if it.status is not IncidentStatus.CLAIMED
         and change.service in scope_of(it, machine.manifest).suspects
     ]
+    related.sort(key=lambda it: not it.status.is_automatic)
     found = (*(it for it in planned if not it.status.is_closed), *related, *reversed(planned))
     return next(iter(found), None)

@@ -463,6 +463,24 @@ def test_a_request_reverts_a_change_that_is_healthy_or_not_yet_judged(
     assert [bool(it.closed_at) for it in site.incidents] == [True]
 
 
+@pytest.mark.parametrize(("respond", "service"), [(breaks_one_page, WEB), (answers(500), PROXY)])
+def test_a_request_reverts_a_change_whose_incident_is_escalated(respond, service):
+    site = DeployedSite()
+    change = site.deploy(respond, service=service)
+    site.traffic.respond = respond
+    site.harness.say(
+        OPERATOR,
+        ChangeDeclared(site.harness.command(), service, ChangeKind.FLAG, "new-cart", site.now_ms),
+    )
+    escalate(site)
+    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.execute()
+    site.traffic.respond = works
+    site.run(180)
+    assert [it.change for it in site.reverted] == [change.id]
+    assert [bool(it.closed_at) for it in site.incidents] == [True, True]
+
+
 def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:
     site = DeployedSite()
     site.change(DB, ChangeKind.SCHEMA)
