@@ -9,7 +9,7 @@ import hashlib
 import os
 import re
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from engine.changes.access.attributes import CAPABILITIES
 from engine.changes.access.git import Git
 from engine.changes.access.users import NOBODY, User, controller_of, parse_user
+from engine.changes.read.host.private_files import FileAccess, parse_private_files
 from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.tracked_secrets import has_secret
 from engine.checks.host.read import proc
@@ -56,6 +57,7 @@ class CheckoutRestore:
         self._saved = change.saved.restore["commit"]
         self._branch = change.saved.restore.get("branch", "")
         self._observed = parse_user(change.current.restore.get("user", ""))
+        self._private = parse_private_files(change.saved.restore.get("private", ""))
         self._has_moved = False
         if self._branch.startswith("-") or not (
             _COMMIT.fullmatch(self._current) and _COMMIT.fullmatch(self._saved)
@@ -65,7 +67,7 @@ class CheckoutRestore:
     def plan(self, plan: UndoPlan) -> str:
         """Add the steps to ``plan``, and say what they do."""
         require_permitted(self._change, self._directory / ".git")
-        checkout = _Checkout(plan, self._directory, self._observed)
+        checkout = _Checkout(plan, self._directory, self._observed, private=self._private)
         checkout.move(self._current, self._saved, self._branch)
         return f"reset {self._directory} to commit {self._saved[:12]}"
 
@@ -106,7 +108,15 @@ class _Difference(NamedTuple):
 class _Checkout:
     """Adds the steps for one checkout or submodule to a plan."""
 
-    def __init__(self, plan: UndoPlan, root: Path, observed: User | None, depth: int = 0) -> None:
+    def __init__(
+        self,
+        plan: UndoPlan,
+        root: Path,
+        observed: User | None,
+        depth: int = 0,
+        private: Mapping[str, FileAccess] | None = None,
+    ) -> None:
+        self._private = private or {}
         self._plan, self._root, self._observed, self._depth = plan, root, observed, depth
         self._git = Git(str(root), observed, GIT_TIMEOUT_S)
         self._in_use: set[str] = set()
@@ -227,8 +237,13 @@ class _Checkout:
             return
         is_edit = found.kind is EntryKind.FILE
         mode = found.mode & 0o777 if is_edit else parent.mode & 0o664
-        gid = owner.gid
-        if not is_edit and has_secret(difference.name, read_start(source)):
+        uid, gid = owner.uid, owner.gid
+        earlier = None if is_edit else self._private.get(difference.name)
+        if earlier and os.geteuid() == 0:
+            mode, uid, gid = earlier
+        elif earlier and earlier.uid == uid:
+            mode = earlier.mode & (0o777 if earlier.gid == gid else 0o700)
+        elif not is_edit and has_secret(difference.name, read_start(source)):
             # git does not record who could read the deleted file, but the service must still read it.
             service = self._observed if os.geteuid() == 0 and mode & 0o004 else None
             mode &= 0o660
@@ -243,7 +258,7 @@ class _Checkout:
             raise ActionRefusedError(
                 f"{path} has privileges that the undo cannot give to other code"
             )
-        access = {"uid": owner.uid, "gid": gid, "mode": mode, "attributes": attributes}
+        access = {"uid": uid, "gid": gid, "mode": mode, "attributes": attributes}
         staged = self._plan.stage(source)
         if not staged.has_content_of(
             new

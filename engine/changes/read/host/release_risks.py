@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from engine.changes.host.references import is_within
 from engine.changes.observer import Part
 from engine.changes.read.host import git
+from engine.changes.read.host.private_files import read_private_files
 from engine.changes.read.host.tracked_secrets import tracked_secrets
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.undo_risks import BUILD_OUTPUT, LOCKFILES, SUBMODULES, UNCOMPARED_RELEASE
@@ -34,7 +35,7 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
     commit = part.restore["commit"]
     if earlier and earlier.content == part.content and "secrets" in earlier.restore:
         fingerprints, builds = earlier.fingerprints, earlier.restore["builds"]
-        secrets = earlier.restore["secrets"]
+        secrets, private = earlier.restore["secrets"], earlier.restore.get("private", "")
     elif (rows := git.list_commit(part.name, commit)) is None:
         return replace(part, fingerprints={UNCOMPARED_RELEASE: commit})
     else:
@@ -45,6 +46,7 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
         }
         builds = "\n".join(_untracked_builds(list(files)))
         blobs = {path: it.split()[2].decode() for path, it in files.items() if it[:3] == b"100"}
+        private = read_private_files(part.name, blobs)
         try:
             secrets = json.dumps(tracked_secrets(part.name, blobs))
         except OSError:
@@ -53,7 +55,7 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
     is_built = any(not name.startswith(".") for it in directories for name in paths.names(it))
     return replace(
         part,
-        restore={**part.restore, "builds": builds, "secrets": secrets},
+        restore={**part.restore, "builds": builds, "secrets": secrets, "private": private},
         fingerprints=fingerprints,
         replacement_risks=(BUILD_OUTPUT,) if is_built else (),
     )

@@ -202,9 +202,17 @@ async def test_a_file_that_is_swapped_after_the_check_of_its_owner_is_not_used(r
     await assert_refused(root, current, saved, "did not produce")
 
 
+async def test_a_deleted_private_file_returns_with_its_owner_and_mode(root):
+    script = "mkdir d; echo 1 | tee page private.cfg d/job; chmod 600 private.cfg; chmod 750 d/job"
+    saved = commit(root, f"{script}; chown {UID}:{UID} private.cfg 2>/dev/null || :")
+    before = snapshot(root)
+    await undo(commit(root, "rm page private.cfg d/job"), saved)
+    assert snapshot(root) == before
+
+
 async def test_a_deleted_file_with_a_secret_does_not_return_readable_by_all(root):
     root.chmod(0o755)
-    saved = commit(root, "echo PASSWORD=plum-tree7 >.env; chmod 600 .env; echo 1 >page")
+    saved = commit(root, "echo PASSWORD=plum-tree7 >.env; echo 1 >page")
     await undo(commit(root, "rm .env page"), saved)
     assert [(root / it).stat().st_mode & 0o777 for it in (".env", "page")] == [0o640, 0o644]
 
