@@ -1,17 +1,26 @@
 """An incident report does not contradict itself."""
 
+from functools import partial
 from pathlib import Path
 
+import pytest
+from msgspec.structs import replace
+
 from engine.core.types import (
+    Anomaly,
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
+    IncidentCorroborated,
     IncidentDiagnosed,
+    IncidentOpened,
     SignalId,
     SignalKind,
 )
-from engine.stream.state import Health
-from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.stream.state import Health, ServiceRow
+from tests import cluster_harness
+from tests.cluster_harness import CHECKOUT, DETECTION, DIAGNOSIS, PAYMENTS, RESOLUTION
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS
 from tests.unit.incidents.postmortem.test_no_data import (
     after_fetching_again,
@@ -53,3 +62,31 @@ def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
     assert told.cause.suspect is not None
     assert "certificate" in told.cause.suspect.text
     assert [it.service for it in (*told.cause.less_likely, *told.cause.ruled_out)] == ["orders"]
+
+
+@pytest.mark.parametrize("is_called", [True, False])
+def test_failed_requests_count_only_if_they_can_reach_the_service(tmp_path, monkeypatch, is_called):
+    fleet = tmp_path / "with-backup.toml"
+    call = '[[call]]\ncaller = "gateway"\ncallee = "backup"\n' if is_called else ""
+    service = '[[service]]\nname = "backup"\nkind = "http"\nrelease = "1.0.0"\n'
+    fleet.write_text(f"{cluster_harness.SHOP.read_text()}\n{service}{call}")
+    manifest = cluster_harness.read_manifest(fleet)
+    monkeypatch.setattr(cluster_harness, "MANIFEST", manifest)
+    genesis = partial(cluster_harness.make_genesis, manifest=manifest)
+    monkeypatch.setattr(cluster_harness, "make_genesis", genesis)
+    harness, key = TimedCluster(probe=False), "shop/backup#1"
+    down = (Anomaly(SignalId("backup", SignalKind.LIVENESS), 0, 1_000, 1, 990),)
+    harness.say(DETECTION, IncidentOpened(key, down))
+    harness.say(DIAGNOSIS, IncidentCorroborated(key, down))
+    harness.wait(60)
+    harness.say(RESOLUTION, IncidentCorroborated(key, down))
+    logged = {"gateway": ServiceRow("gateway", Health.OK, "1", 1, 20.0, 0.2, 5.0)}
+    states = (probe_shows(BEGAN_MS + 1_000 * it, Health.OK) for it in range(60))
+    record(tmp_path, *(replace(it, services=logged) for it in states))
+
+    ledger = harness.store(tmp_path)
+    fleet.replace(tmp_path / "fleet.toml")
+
+    history = IncidentHistory(ledger, tmp_path / "cache")
+
+    assert bool(history.postmortem(key).account.felt.failed) is is_called
