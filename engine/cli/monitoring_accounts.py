@@ -56,8 +56,6 @@ def offer_monitoring_accounts(
 
     A node's settings have no mode, so ``--yes`` on a node never grants the right to end sessions.
     """
-    if getattr(args, "no_accounts", False):
-        return
     try:
         settings, manifest, rules = read_settings(file)
     except (Malformed, OSError):
@@ -73,12 +71,26 @@ def offer_monitoring_accounts(
         for it, name in configured_names(services, settings.resources, manifest)
         if it.pid and not it.job
     ]
+    if getattr(args, "no_accounts", False):
+        for target in (it for it in targets if it.name in wanted):
+            if server := find_server(target, targets):
+                _report_administrator_login(target.name, server.type, paths)
+        return
     observed = wanted if is_node else _only_observed(manifest, rules)
     decided = {name: it.end_sessions for name, it in configured.items()}
     observed = {
         it for it in wanted if decided.get(it) is False or (it in observed and not decided.get(it))
     }
     offer_accounts(targets, wanted, paths, yes=args.yes, observed=observed)
+
+
+def _report_administrator_login(name: str, kind: StoreType, paths: DataPaths) -> None:
+    """Print which login the checks of a database use if it has no monitoring account."""
+    if kind in (StoreType.POSTGRES, StoreType.MYSQL) and not load_account(paths.credentials, name):
+        _print(
+            f"{name} has no monitoring account, so the checks read it as its administrator "
+            f"if the local socket admits them. To use another user, see {GUIDE}."
+        )
 
 
 def _only_observed(manifest: Manifest, rules: Rules) -> set[str]:
@@ -142,6 +154,7 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
     # Unlike the settings file, a database is never changed unless somebody has agreed.
     if not TerminalPrompter(take_defaults=yes).agreed(f"Run them in {name}?", default=yes):
         _print(f"{name} was not changed. To create the account later, add --yes. See {GUIDE}.")
+        _report_administrator_login(name, kind, paths)
         return
     answer = _agrees_to_signals(access, yes=yes, is_observed=is_observed)
     account = stored if stored and stored.type is kind else new_account(kind)

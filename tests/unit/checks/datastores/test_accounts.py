@@ -73,6 +73,18 @@ def test_yes_grants_the_right_to_end_sessions_only_where_fixes_may_run(tmp_path)
             assert admin.run(query) == [[is_granted]]
 
 
+@pytest.mark.parametrize("no_accounts", [True, False])
+def test_declining_the_account_names_the_login_that_is_used_instead(tmp_path, capsys, no_accounts):
+    file, paths = tmp_path / "site.toml", DataPaths(tmp_path / "data")
+    file.write_text('[[service]]\nname = "db"\n')
+    with postgres() as (process, _):
+        found = [DiscoveredService(name="db", place="db", resource={}, pid=process.pid)]
+        args = argparse.Namespace(yes=no_accounts, no_accounts=no_accounts)
+        offer_monitoring_accounts(found, file, paths, args)
+    assert "read it as its administrator" in capsys.readouterr().out
+    assert not paths.root.exists()
+
+
 def test_a_redis_without_a_password_gets_no_account(tmp_path):
     paths = DataPaths(tmp_path / "data")
     with redis(tmp_path) as (process, _):
