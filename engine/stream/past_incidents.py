@@ -13,6 +13,8 @@ from engine.stream.state import UNVERIFIED_STATUS, StreamRow
 
 NOTHING_DONE = "no automatic fix"
 """Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
+NOTHING_YET = "no fix so far"
+"""The same for an open incident, in which a fix may be waiting for approval."""
 
 
 class PastIncident(StreamRow, frozen=True):
@@ -71,7 +73,8 @@ class PastIncident(StreamRow, frozen=True):
     @property
     def done(self) -> str:
         """Description of the action taken or, if none is recorded, the latest operator note."""
-        return self.repair or (f"note: “{self.noted}”" if self.noted else NOTHING_DONE)
+        nothing = NOTHING_DONE if self.closed_ms else NOTHING_YET
+        return self.repair or (f"note: “{self.noted}”" if self.noted else nothing)
 
     @property
     def is_vague(self) -> bool:

@@ -203,3 +203,9 @@ def test_stored_log_lines_are_bounded_and_do_not_displace_briefs(tmp_path, monke
     database.close()
     assert [it[0] for it in read_details(path, DetailKind.LOG, bytes)] == list(range(120, 128))
     assert read_details(path, DetailKind.BRIEF, str) == [(0, "f/a#1", "kept")]
+
+
+def test_only_a_closed_incident_is_listed_as_having_no_automatic_fix():
+    waiting = PastIncident("f/a#1", "a crashed", "awaiting_approval", T)
+    assert waiting.done == "no fix so far"
+    assert replace(waiting, status="recovered", closed_ms=T + 1).done == "no automatic fix"
