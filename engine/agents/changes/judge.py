@@ -22,9 +22,11 @@ from engine.core.types import (
     ChangeObserved,
     ChangeVerdict,
     Digest,
+    IncidentKey,
     Operation,
     RevertChange,
     ServiceName,
+    SignalId,
     SignalKind,
 )
 from engine.telemetry.sliding_window import SlidingWindow
@@ -70,6 +72,8 @@ class ChangeJudge:
         self._sent_ms: dict[tuple[Digest, str], int] = {}
         self._ran_ms = -INTERVAL_MS
         self._agreed: dict[Digest, AgreedChange] = {}
+        self._handled_in: dict[int, IncidentKey] = {}
+        """The incident that had a plan for each requested undo, by the request's sequence number."""
 
     def due(self, now: Now) -> list[Operation]:
         """Update the suspicions in the window, and return the reports and verdicts to submit now."""
@@ -84,6 +88,7 @@ class ChangeJudge:
             for key, at_ms in self._sent_ms.items()
             if now.monotonic_ms - at_ms < RESUBMIT_MS
         }
+        self._track_requests()
         suspicions: dict[Digest, Suspicion] = {}
         newer: dict[str, Suspicion] = {}
         for readings in sorted(self._deployments(now.unix_ms), key=lambda it: -it.started_ms):
@@ -244,19 +249,29 @@ class ChangeJudge:
         agreed = self._agreed.get(change)
         return agreed.judgements.get(self._agent) if agreed is not None else None
 
+    def _track_requests(self) -> None:
+        """Remember the incident whose plan carries out each requested undo."""
+        requests = {id_: at for id_, it in self._agreed.items() if (at := it.revert_requested_at)}
+        self._handled_in = {
+            at: it for at, it in self._handled_in.items() if at in requests.values()
+        }
+        for it in self._machine.open_incidents if requests else ():
+            live = it.attempt.live if it.status.is_automatic else None
+            for action in live.plan.actions if live else ():
+                if isinstance(action, RevertChange) and action.change in requests:
+                    self._handled_in[requests[action.change]] = it.key
+
     def _is_requested(self, change: AgreedChange) -> bool:
         """Check for a request to undo a change, whatever its verdict, which no incident has dealt with."""
         asked_at, service = change.revert_requested_at, change.record.service
         if not asked_at:
             return False
+        signal = SignalId(service, SignalKind.RELEASE)
         return not any(
-            it.opened_at >= asked_at
-            and any(
-                each.signal.service == service and each.signal.kind is SignalKind.RELEASE
-                for each in it.anomalies
-            )
-            and (it.closed_at or it.status in OPERATOR_OWNED_STATUSES)
+            it.key == self._handled_in.get(asked_at)
+            or (it.opened_at >= asked_at and any(each.signal == signal for each in it.anomalies))
             for it in self._machine.incidents.values()
+            if it.closed_at or it.status in OPERATOR_OWNED_STATUSES
         )
 
     def _has_incident(self, service: ServiceName, *, is_requested: bool) -> bool:

@@ -10,6 +10,7 @@ from engine.changes.verdicts.wording import describe_verdict
 from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     AssessmentVerdict,
@@ -24,6 +25,7 @@ from engine.core.types import (
     IncidentDiagnosed,
     PlanAssessed,
     PlanProposed,
+    PlanRejected,
     RevertChange,
     RevertRequested,
     RollBack,
@@ -479,6 +481,24 @@ def test_a_request_reverts_a_change_whose_incident_is_escalated(respond, service
     site.run(180)
     assert [it.change for it in site.reverted] == [change.id]
     assert [bool(it.closed_at) for it in site.incidents] == [True, True]
+
+
+def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
+    site = DeployedSite()
+    site.change(DB, ChangeKind.SCHEMA)
+    site.run(8)
+    change = site.deploy(answers(500))
+    site.run(100)
+    (incident,) = site.incidents
+    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.run(5)
+    for _ in range(4):  # Each rejection ends one of the four attempts.
+        plan = plan_digest(incident.attempt.live.plan)
+        rejection = PlanRejected(site.harness.command(), incident.key, incident.version, plan)
+        site.harness.say(OPERATOR, rejection)
+        site.run(10)
+    site.run(60)
+    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
 
 
 def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:
