@@ -38,6 +38,7 @@ from engine.core.types import SignalKind
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
 from engine.notify.settings import NotifyConfig
+from engine.recording.settings import RecordingConfig
 from engine.remediation.orchestrators.command_safety import objection_to
 from engine.remediation.orchestrators.custom_parameters import ParameterizedBinding
 from engine.remediation.orchestrators.kubernetes.namespace_settings import (
@@ -344,6 +345,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Your own fixes: commands that run for a finding or an alert."""
     kubernetes: Annotated[tuple[KubernetesConfig, ...], msgspec.Meta(max_length=16)] = ()
     """The Kubernetes namespaces whose new workloads are monitored automatically."""
+    recording: RecordingConfig = RecordingConfig()
+    """The journal of each agent's telemetry, from which an incident can be replayed."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""

@@ -66,6 +66,9 @@ from engine.core.types import (
     TraceEvent,
     Vitals,
 )
+from engine.recording.inputs import EntryApplied, RawRecord, TelemetryReset
+from engine.recording.journal import DIRECTORY as JOURNAL_DIRECTORY
+from engine.recording.journal import InputJournal
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.agent_successor import wait_for_takeover
 from engine.server.demo_telemetry import collect_demo
@@ -143,6 +146,7 @@ class Agent:
         self._snapshots.settle()
         self._accusations = Accusations(self._replay)
         self._settings = settings_of(paths, self._council.manifest)
+        self._journal = InputJournal(folder / JOURNAL_DIRECTORY)
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
         self._mind = AgentPlanner(agent, signer, self._council, self._window, self._spoken)
@@ -182,12 +186,7 @@ class Agent:
         )
         self._places = ReportIntake(
             lambda: (self._council.genesis, self._council.manifest),
-            *(
-                verifier,
-                clock,
-                self._see,
-                lambda it: self._window.remember(it),
-            ),
+            *(verifier, clock, self._see, self._remember),
             listener=agent,
         )
         self._runtime.hear_from(self._council.genesis.author_keys())
@@ -227,6 +226,7 @@ class Agent:
         """
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
         happenings = self._replay.apply(entry)
+        self._journal.add(self._clock.unix_ms(), EntryApplied(entry.sequence_number))
         self._recorder.record_entry(
             entry.sequence_number, happenings, self._now(), is_live=self._has_caught_up
         )
@@ -300,6 +300,7 @@ class Agent:
             self._settings = settings_of(self._paths, self._council.manifest)
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
+                self._journal.keep = self._settings.recording.keep
 
     def _watch_anew(self) -> None:
         """Discard the telemetry after a wall-clock jump and restart all sources."""
@@ -311,6 +312,8 @@ class Agent:
         window = create_window(self._council.manifest, awaits_all=self._settings is None)
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
+            self._journal.keep = self._settings.recording.keep
+        self._journal.add(self._clock.unix_ms(), TelemetryReset())
         return window
 
     async def _collect(self) -> None:
@@ -327,7 +330,7 @@ class Agent:
                 self._see_here,
                 self._clock,
                 manifest=self._council.manifest,
-                remember=self._window.remember,
+                remember=self._remember,
                 in_question=self._in_question,
                 agents=self._n,
                 answered=self._folder / "answered",
@@ -348,8 +351,14 @@ class Agent:
         self._see(without_moved(seen, self._council.manifest, place))
 
     def _see(self, seen: Observation) -> None:
+        now = self._now()
+        self._journal.add(now.unix_ms, seen)
         self._window.add(seen)
-        self._schedule.see(seen, self._now().monotonic_ms)
+        self._schedule.see(seen, now.monotonic_ms)
+
+    def _remember(self, record: RawRecord) -> None:
+        self._journal.add(self._clock.unix_ms(), record)
+        self._window.remember(record)
 
     def _in_question(self) -> frozenset[str]:
         named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
@@ -432,6 +441,7 @@ class Agent:
         # Stop once replaced, because the successor publishes under the same agent name.
         while self._in_office:
             now_ms = self._clock.unix_ms()
+            self._journal.flush(now_ms, [it.key for it in self._council.open_incidents])
             age_ms = self._window.links_age_ms(now_ms)
             vitals = Vitals(
                 agent=self._id,

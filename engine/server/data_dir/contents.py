@@ -70,6 +70,7 @@ KINDS = (
     DataFileKind("agents/*/ledger.snapshot", "a snapshot of the replicated state", 64 * MIB, "overwritten"),
     DataFileKind("agents/*/votes", "an agent's signed votes", 128 * MIB, "each checkpoint"),
     DataFileKind("agents/*/spoken", "an agent's recent submissions", 4 * MIB, "the agent: its newest 512 submissions"),
+    DataFileKind("agents/*/inputs/**", "the telemetry that an agent received around incidents", 72 * MIB, "the agent, which deletes its oldest files", False),
     DataFileKind("agents/*/answered", "URLs that an agent has seen healthy", MIB, "2,000 addresses"),
     DataFileKind("engine/answered", "URLs that the engine has seen healthy", MIB, "2,000 addresses"),
     DataFileKind("agents/*/key", "an agent's private key", KIB, "written once"),

@@ -1,0 +1,1 @@
+"""Recordings of what the agents received, so that a diagnosis can be replayed."""
