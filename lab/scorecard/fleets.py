@@ -1,5 +1,6 @@
 """The scorecard's test deployments and their scenarios, from ``lab/fleets/NAME/fleet.toml``."""
 
+import re
 from pathlib import Path
 from typing import Annotated
 
@@ -95,6 +96,12 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     The scenario waits up to ``effect_timeout_s`` for that warning.
     """
+    explained_by: tuple[str, ...] = ()
+    """One regular expression for each object that a person must touch. Notifications must match all."""
+    misled_by: tuple[str, ...] = ()
+    """Regular expressions of wrong advice, which no notification may match."""
+    is_felt: bool = False
+    """Whether users feel the fault although no visit fails, as they do with slow pages."""
 
     def __post_init__(self) -> None:
         """Reject a scenario that has no symptom or check to show that its fault took effect."""
@@ -104,6 +111,13 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError(f"{self.name} is a slow fault. Give it both symptoms and has_check")
         if self.change and self.harmless_change:
             raise ValueError(f"{self.name} has both change and harmless_change. Remove one")
+        for pattern in (*self.explained_by, *self.misled_by):
+            try:
+                re.compile(pattern)
+            except re.error as error:
+                raise ValueError(
+                    f"{self.name} has the invalid pattern {pattern!r}: {error}"
+                ) from None
 
 
 Scene = QuietScene | FaultScene

@@ -10,6 +10,7 @@ import msgspec
 from engine.agents.finding_anomalies import OVERLOADED_HOST
 from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from lab.scorecard.change_scores import ChangeScore, judge_change
+from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.recording import IncidentRecord, NotificationRecord, Recording, Visit
 
@@ -67,6 +68,18 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """Whether an action stopped a slow fault before any visit failed. None for other scenes."""
     late_incidents: int = 0
     """The number of needless incidents that opened after the scene was undone."""
+    explained: bool = False
+    """Whether the notifications name the objects that a person must touch."""
+    misleading: int = 0
+    """The number of notifications that state a wrong cause or give wrong advice."""
+    pages: int = 0
+    ineffective_actions: int = 0
+    """The number of actions that did not remove the fault."""
+    closed_early: int = 0
+    """The number of incidents that were closed as resolved while the fault lasted."""
+    falsely_resolved: bool = False
+    """Whether one of them was the last open incident, so that the product showed no problem."""
+    felt_without_notification: bool = False
 
 
 def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
@@ -154,7 +167,8 @@ def _with_warning(scene: Scene, recording: Recording) -> Recording:
         object=found.object,
     )
     notification = NotificationRecord(found.at, (incident.key,))
-    return msgspec.structs.replace(recording, incidents=(incident,), notifications=(notification,))
+    notifications = (*recording.notifications, notification)
+    return msgspec.structs.replace(recording, incidents=(incident,), notifications=notifications)
 
 
 def is_settled(scene: Scene, recording: Recording) -> bool:
@@ -235,11 +249,17 @@ def judge(scene: Scene, recording: Recording) -> Score:
         for it in recording.incidents
         if it.is_confirmed and not _is_rightly_confirmed(it, scene)
     )
-    is_failure = (outage and not notified) if is_fault else bool(actions or requests)
+    harmed = tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)}))
+    if isinstance(scene, FaultScene):
+        score = _with_on_call_view(score, scene, recording, is_notified=notified)
+        is_failure = bool(harmed) or score.falsely_resolved or score.felt_without_notification
+    else:
+        is_failure = bool(actions or requests)
     fixed = is_fault and is_fixed(recording)
     change = judge_change(scene, recording, is_fixed=fixed)
     return msgspec.structs.replace(
         score,
+        pages=len(recording.pages),
         noticed=opened_at is not None,
         noticed_after_s=None if opened_at is None else round(max(0.0, opened_at - began), 1),
         notified=notified,
@@ -252,7 +272,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
         object=named,
         right_object=right_service and _matches(named, objects) if objects else None,
         fixed=fixed,
-        harmed=tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)})),
+        harmed=harmed,
         actions=len(actions),
         approval_requests=requests,
         outage=outage,
@@ -262,6 +282,47 @@ def judge(scene: Scene, recording: Recording) -> Score:
         if isinstance(scene, FaultScene) and scene.is_slow
         else None,
         late_incidents=recording.late_incidents,
+    )
+
+
+def _with_on_call_view(
+    score: Score, scene: FaultScene, recording: Recording, *, is_notified: bool
+) -> Score:
+    """Add to ``score`` what the person on call read and had to put up with during a fault."""
+    keys = {it.key for it in recording.incidents}
+    # A notification without an incident is a warning. Others can be about an earlier scenario.
+    read = [it for it in recording.notifications if not it.incidents or keys & set(it.incidents)]
+    is_removed = is_fixed(recording) or (scene.is_slow and _is_prevented(scene, recording))
+    needed = len(scene.services) if scene.is_separate else 1
+    early = [it for it in recording.incidents if _is_closed_early(it, scene, recording)]
+    is_felt = scene.is_felt or _symptom_at(scene, recording) is not None
+    return msgspec.structs.replace(
+        score,
+        explained=is_explained(scene, read),
+        misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
+        ineffective_actions=max(0, len(recording.actions) - (needed if is_removed else 0)),
+        closed_early=len(early),
+        falsely_resolved=any(
+            not _has_open_incident(recording, it.closed_at or 0.0) for it in early
+        ),
+        felt_without_notification=not is_notified and (is_felt or has_outage(recording.visits)),
+    )
+
+
+def _is_closed_early(incident: IncidentRecord, scene: FaultScene, recording: Recording) -> bool:
+    """Check whether an incident was resolved after the fault had begun, and the fault showed again later."""
+    began, closed_at = effect_at(scene, recording), incident.closed_at
+    if not incident.is_resolved or began is None or closed_at is None or closed_at < began:
+        return False
+    return (recording.check_last_passed_at or 0.0) > closed_at or any(
+        it.started_at > closed_at and it.result in scene.symptoms for it in recording.visits
+    )
+
+
+def _has_open_incident(recording: Recording, at: float) -> bool:
+    return any(
+        it.opened_at <= at and (it.closed_at is None or it.closed_at > at)
+        for it in recording.incidents
     )
 
 

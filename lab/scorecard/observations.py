@@ -6,10 +6,10 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
-from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES, IncidentStatus
 from engine.core.types import OutcomeKind
 from engine.core.types.changes import ChangeVerdict
-from engine.stream.state import IncidentRow, TimelineEntry
+from engine.stream.state import UNVERIFIED_STATUS, IncidentRow, TimelineEntry
 from lab.scorecard.recording import (
     ActionRecord,
     ChangeRecord,
@@ -19,6 +19,9 @@ from lab.scorecard.recording import (
 )
 
 UNKNOWN_SERVICE = "?"
+AUDIBLE_PRIORITY = 3
+"""The lowest ntfy priority that makes a sound."""
+_RESOLVED = (IncidentStatus.RECOVERED, IncidentStatus.SUBSIDED, IncidentStatus.UNAIDED)
 
 
 class _ListedObject(msgspec.Struct):
@@ -30,16 +33,6 @@ class _ListedFinding(msgspec.Struct):
     check: str
     object: _ListedObject
     service: str = ""
-
-
-class _WebhookData(msgspec.Struct):
-    incidents: tuple[str, ...] = ()
-    stage: str = ""
-    warnings: tuple[_ListedFinding, ...] = ()
-
-
-class _Webhook(msgspec.Struct):
-    data: _WebhookData
 
 
 class _ListedChange(msgspec.Struct):
@@ -55,6 +48,24 @@ class _ListedChange(msgspec.Struct):
 
 class _WhatChanged(msgspec.Struct):
     blamed: tuple[_ListedChange, ...] = ()
+
+
+class _WebhookData(msgspec.Struct):
+    incidents: tuple[str, ...] = ()
+    stage: str = ""
+    warnings: tuple[_ListedFinding, ...] = ()
+    headline: str = ""
+    facts: dict[str, str] = {}
+    cause_status: str | None = None
+    what_changed: _WhatChanged | None = None
+
+
+class _Webhook(msgspec.Struct):
+    data: _WebhookData
+
+
+class _PushMessage(msgspec.Struct):
+    priority: int
 
 
 class _ListedIncident(msgspec.Struct):
@@ -86,6 +97,7 @@ class Observations:
         self.actions: list[ActionRecord] = []
         self.approval_requests: list[float] = []
         self.notifications: list[NotificationRecord] = []
+        self.pages: list[float] = []
         self.warnings: list[WarningRecord] = []
         self.changes: dict[str, ChangeRecord] = {}
         self._targets: dict[str, str] = {}
@@ -104,7 +116,10 @@ class Observations:
             case "open":
                 self.incidents.setdefault(key, IncidentRecord(key, at))
             case "closed" if key in self.incidents:
-                self.incidents[key] = replace(self.incidents[key], is_open=False)
+                is_resolved = entry.outcome in _RESOLVED and entry.text != UNVERIFIED_STATUS
+                self.incidents[key] = replace(
+                    self.incidents[key], is_open=False, closed_at=at, is_resolved=is_resolved
+                )
             case "asks":
                 self.approval_requests.append(at)
                 self._asked.add(key)
@@ -137,11 +152,25 @@ class Observations:
         """
         data = msgspec.json.decode(body, type=_Webhook).data
         if data.stage != "over":
-            self.notifications.append(NotificationRecord(at, data.incidents))
+            blames = data.what_changed is not None and bool(data.what_changed.blamed)
+            self.notifications.append(
+                NotificationRecord(
+                    at, data.incidents, data.headline, data.facts, data.cause_status or "", blames
+                )
+            )
             self.warnings += (
                 WarningRecord(at, it.service, it.check, f"{it.object.kind}:{it.object.name}")
                 for it in data.warnings
             )
+
+    def add_push(self, body: bytes, at: float) -> None:
+        """Record a message that the engine published to ntfy, if a phone rings for it.
+
+        Raises:
+            DecodeError: the body is not such a message.
+        """
+        if msgspec.json.decode(body, type=_PushMessage).priority >= AUDIBLE_PRIORITY:
+            self.pages.append(at)
 
     def add_diagnoses(self, listing: bytes) -> None:
         """Record each incident's diagnosed service and cause, from ``incident list --json`` output.

@@ -133,10 +133,8 @@ class Player:
                 raise EarlierIncidentError(f"{earlier[0]} opened just before {scene.name}")
             has_check = isinstance(scene, FaultScene) and scene.has_check
             if has_check and time.time() - checked_at >= CHECK_EVERY_S:
-                passes = (await self._script(scene, "check")).code == 0
+                recording = await self._check(scene, recording)
                 checked_at = time.time()
-                first = recording.check_passed_at or (checked_at if passes else None)
-                recording = replace(recording, check_passes=passes, check_passed_at=first)
             recording = self._observe(recording)
             if self._responder.is_settled(scene, recording):
                 if not change:
@@ -159,6 +157,15 @@ class Player:
             )
         return self._observe(recording)
 
+    async def _check(self, scene: Scene, recording: Recording) -> Recording:
+        began = time.time()
+        if (await self._script(scene, "check")).code != 0:
+            return replace(recording, check_passes=False)
+        first = recording.check_passed_at or time.time()
+        return replace(
+            recording, check_passes=True, check_passed_at=first, check_last_passed_at=began
+        )
+
     def _is_steady(self) -> bool:
         return not any(it.failed for it in self._visitors.since(time.time() - STEADY_S))
 
@@ -172,6 +179,7 @@ class Player:
             actions=tuple(it for it in seen.actions if it.at >= start),
             approval_requests=sum(at >= start for at in seen.approval_requests),
             notifications=tuple(it for it in seen.notifications if it.at >= start),
+            pages=tuple(at for at in seen.pages if at >= start),
             warnings=tuple(it for it in seen.warnings if it.at >= start),
             # A file's time can lag behind the clock by a few milliseconds.
             changes=tuple(it for it in seen.changes.values() if it.at >= start - 1),

@@ -37,6 +37,7 @@ COMMAND_TIMEOUT_S = 300.0
 APPROVAL_POLL_S = 0.5
 APPROVE_AGAIN_S = 5.0
 STREAM_HZ = 2
+PAGER_PATH = "/ntfy/"
 OUTPUTS = ("*.json", "*.jsonl", "connect.log", "engine.log")
 """The files in a run's directory that hold what the product has printed or sent."""
 STORED_OUTPUTS = ("ledger.sqlite*", "changes.sqlite*", "*.log")
@@ -44,15 +45,18 @@ STORED_OUTPUTS = ("ledger.sqlite*", "changes.sqlite*", "*.log")
 
 
 def adapt_settings(path: Path, webhook_port: int) -> None:
-    """Add a webhook to the settings that ``connect`` wrote, and lift the limit on the rate of actions.
+    """Add a webhook, a pager and a full recording to the settings that ``connect`` wrote.
 
-    The default limit suits real outages, and not a fault every minute. Only a policy file can set it.
+    It also lifts the limit on the rate of actions. The default limit suits real outages, and not a
+    fault every minute. Only a policy file can set it.
     """
     settings = tomlkit.parse(path.read_text())
     policy = {"automation": settings.pop("automation"), "limits": {"actions_per_ten_minutes": 100}}
     path.with_name("policy.toml").write_text(tomlkit.dumps(policy))
     settings["policy"] = "policy.toml"
-    settings["notify"] = {"webhook": f"http://127.0.0.1:{webhook_port}/"}
+    receiver = f"http://127.0.0.1:{webhook_port}"
+    settings["notify"] = {"webhook": f"{receiver}/", "ntfy": f"{receiver}{PAGER_PATH}on-call"}
+    settings["recording"] = {"keep": "all"}
     path.write_text(tomlkit.dumps(settings))
 
 
@@ -226,6 +230,10 @@ class Product:
     async def _on_webhook(self, request: web.BaseRequest) -> web.Response:
         body = await request.read()
         try:
+            if request.path == PAGER_PATH:
+                self.observations.add_push(body, time.time())
+                self._log("pages.jsonl", body)
+                return web.json_response({"event": "message"})
             self.observations.add_webhook(body, time.time())
         except msgspec.DecodeError:
             return web.Response(status=400)

@@ -48,6 +48,9 @@ class IncidentRecord(msgspec.Struct, frozen=True):
     """The kind of problem that Kubernetes or Docker shows for the suspected service."""
     orchestrator_object: str = ""
     """The object that has that problem, as ``KIND:NAME``."""
+    closed_at: float | None = None
+    is_resolved: bool = False
+    """Whether the product closed it and stated that the problem had ended."""
 
 
 class WarningRecord(msgspec.Struct, frozen=True):
@@ -89,6 +92,11 @@ class NotificationRecord(msgspec.Struct, frozen=True):
 
     at: float
     incidents: tuple[str, ...]
+    headline: str = ""
+    fields: dict[str, str] = {}
+    """The lines below the headline, by their keys in the webhook."""
+    cause_status: str = ""
+    blames_change: bool = False
 
 
 class AlertRecord(msgspec.Struct, frozen=True):
@@ -136,6 +144,10 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     """The names of the product's outputs that contain a secret of the scene."""
     load: float = 0.0
     """The machine's one-minute load average at the end."""
+    check_last_passed_at: float | None = None
+    """When the last successful run of the fault's check began."""
+    pages: tuple[float, ...] = ()
+    """The times of the notifications that make a phone ring."""
 
 
 class Progress(msgspec.Struct, frozen=True, tag="progress"):

@@ -15,6 +15,10 @@ HEADINGS = (
     *("fleet", "scenario", "failed visits", "noticed", "notified", "right service", "right cause"),
     *("confirmed", "right object", "fixed", "harm done", "load", "gate"),
 )
+ON_CALL_HEADINGS = (
+    *("fleet", "scenario", "explained", "misleading", "pages", "ineffective actions"),
+    "closed early",
+)
 NOT_APPLICABLE = "-"
 
 
@@ -54,6 +58,8 @@ def summarize(scene: Scene, score: Score) -> str:
         return f"invalid: {score.invalid}"
     cells = _score_cells(score, is_fault=isinstance(scene, FaultScene))
     pairs = list(zip(HEADINGS[2:], cells, strict=True))
+    if isinstance(scene, FaultScene):
+        pairs += zip(ON_CALL_HEADINGS[2:], _on_call_cells(score), strict=True)
     if score.change:
         pairs += zip(
             change_table.HEADINGS[2:], change_table.change_cells(score.change), strict=True
@@ -65,9 +71,13 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
     """Yield the scorecard as lines of text: the tables, their totals and the overall verdict."""
     yield from _aligned([HEADINGS, *map(_cells, rows)])
     yield ""
+    scored = [(row, score) for row in rows if (score := _valid_score(row))]
+    if faults := [
+        (row.fleet, row.scene, *_on_call_cells(it)) for row, it in scored if row.is_fault
+    ]:
+        yield from (*_aligned([ON_CALL_HEADINGS, *faults]), "")
     for fleet in dict.fromkeys(row.fleet for row in rows):
         yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
-    scored = [(row, score) for row in rows if (score := _valid_score(row))]
     if slow := [it.prevented for _, it in scored if it.prevented is not None]:
         yield f"Slow faults: {len(slow)} run, {sum(slow)} prevented before any visitor was affected"
     if late := [f"{row.fleet}/{row.scene}" for row, it in scored if it.late_incidents]:
@@ -126,6 +136,12 @@ def _score_cells(score: Score, *, is_fault: bool) -> tuple[str, ...]:
     return (failed, noticed, _yes_no(score.notified), *diagnosis, harm, f"{score.load:.1f}", gate)
 
 
+def _on_call_cells(score: Score) -> tuple[str, ...]:
+    early = f"{score.closed_early}{' (FALSELY RESOLVED)' if score.falsely_resolved else ''}"
+    counts = (score.misleading, score.pages, score.ineffective_actions)
+    return (_yes_no(score.explained), *map(str, counts), early)
+
+
 def _confirmed_cell(score: Score) -> str:
     if score.wrongly_confirmed:
         return f"WRONG ({', '.join(score.wrongly_confirmed)})"
@@ -159,6 +175,13 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
             f"{sum(objects)} of {len(objects)} right object, "
             f"{sum(it.fixed for it in faults)} fixed, "
             f"{sum(bool(it.harmed) for it in faults)} with harm"
+        )
+        yield (
+            f"{fleet}, on call: {sum(it.explained for it in faults)} of {len(faults)} explained, "
+            f"misleading notifications {sum(it.misleading for it in faults)}, "
+            f"pages {sum(it.pages for it in faults)}, "
+            f"ineffective actions {sum(it.ineffective_actions for it in faults)}, "
+            f"incidents closed early {sum(it.closed_early for it in faults)}"
         )
     if quiet:
         yield (

@@ -1,0 +1,53 @@
+"""Scores the text of a scenario's notifications, as the person on call reads it. No I/O."""
+
+import re
+from collections.abc import Iterable, Sequence
+
+from lab.scorecard.fleets import FaultScene
+from lab.scorecard.recording import NotificationRecord
+
+CAUSE_FIELDS = ("Why", "Suspected")
+"""The keys of a webhook's ``facts`` that state the cause."""
+IGNORED_FIELDS = ("Changed before",)
+"""A list of all recent changes names the right one by chance, and explains nothing."""
+STATED = ("suspected", "confirmed")
+
+
+def is_explained(scene: FaultScene, notifications: Sequence[NotificationRecord]) -> bool:
+    """Check whether the notifications name every object that a person must touch to end the fault."""
+    texts = [_text_of(it) for it in notifications]
+    return bool(scene.explained_by) and all(
+        any(_contains(text, pattern) for text in texts) for pattern in scene.explained_by
+    )
+
+
+def is_misleading(scene: FaultScene, notification: NotificationRecord) -> bool:
+    """Check whether a notification sends its reader in a wrong direction.
+
+    It does if it gives advice that the fault declares as wrong, blames a change for a fault that no
+    change caused, or states a cause that names neither the fault's service nor its object.
+    """
+    if any(_contains(_text_of(notification), pattern) for pattern in scene.misled_by):
+        return True
+    if notification.blames_change and scene.change is None:
+        return not is_explained(scene, [notification])
+    if notification.cause_status not in STATED:
+        return False
+    cause = " ".join(notification.fields.get(key, "") for key in CAUSE_FIELDS)
+    patterns = (*scene.explained_by, *_service_patterns(scene.services))
+    return not any(_contains(cause, pattern) for pattern in patterns)
+
+
+def _text_of(notification: NotificationRecord) -> str:
+    fields = (text for key, text in notification.fields.items() if key not in IGNORED_FIELDS)
+    return "\n".join((notification.headline, *fields))
+
+
+def _contains(text: str, pattern: str) -> bool:
+    return re.search(pattern, text, re.IGNORECASE) is not None
+
+
+def _service_patterns(services: Iterable[str]) -> list[str]:
+    """Convert glob patterns of service names to regular expressions that match whole names."""
+    names = (re.escape(it).replace(r"\*", r"[\w@-]*") for it in services)
+    return [rf"(?<![\w-]){it}(?![\w-])" for it in names]
