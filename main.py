@@ -232,6 +232,12 @@ COMMANDS = (
         ),
     ),
     Command(
+        "incident export-recording",
+        "write a redacted recording of an incident, from which its diagnosis can be replayed",
+        "engine.cli.incident_recording",
+        ("incident export-recording", "incident export-recording 7 --out wrong-cause.json.xz"),
+    ),
+    Command(
         "incident report",
         "compare the fixes that Incident Commander ran or proposed with what people did",
         "engine.cli.report",
@@ -708,6 +714,12 @@ COMMANDS = (
             "lab scorecard vps compose --json scorecard.json",
             "lab scorecard vps --scenario certificate --restart",
         ),
+    ),
+    Command(
+        "lab replay",
+        "run the agents on recorded incidents, and score their causes, plans and notifications",
+        "lab.cli.replay",
+        ("lab replay", "lab replay incident-7.json.xz", "lab replay --jitter 2 --runs 3"),
     ),
     Command(
         "lab record",

@@ -17,6 +17,7 @@ from engine.cli import CommandError
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
+from lab.replay.cutting import save_recordings
 from lab.scorecard.comparison import Pair, compare, comparison_lines
 from lab.scorecard.fleets import (
     CHECKOUT,
@@ -100,6 +101,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "the table",
     )
     add(
+        "--save-recordings",
+        type=Path,
+        metavar="DIR",
+        help="write a recording of each scenario with a valid result into this directory, for "
+        "`lab replay`",
+    )
+    add(
         "--cache",
         type=Path,
         metavar="DIR",
@@ -135,6 +143,10 @@ def run(args: argparse.Namespace) -> int:
     cache = Path(args.cache or os.environ.get(CACHE_VARIABLE) or default_cache).resolve()
     stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection])
     stopped_by = 0 if args.report else _play(args, selection, cache, stores)
+    for fleet, scenes in selection if args.save_recordings and not stopped_by else ():
+        store, label = stores.store(PRODUCT, fleet), label_of(fleet, args.app)
+        for line in save_recordings(store, label, scenes, args.save_recordings):
+            _progress(line)
     chosen = [
         (fleet, label_of(fleet, args.app), it) for fleet, scenes in selection for it in scenes
     ]

@@ -79,7 +79,7 @@ class _ListedIncident(msgspec.Struct):
     orchestrator_finding: str = ""
 
 
-def _cause_and_object(finding: str) -> tuple[str, str]:
+def orchestrator_cause_and_object(finding: str) -> tuple[str, str]:
     """Return the kind and the object of an orchestrator's finding, as the ledger stores that finding."""
     for cause, meaning in FINDING_EXPLANATIONS.items():
         thing, phrase, _ = finding.partition(" (")[0].partition(f" {meaning.says}")
@@ -182,7 +182,7 @@ class Observations:
             if known := self.incidents.get(row.key):
                 found = row.finding
                 blamed = row.what_changed.blamed if row.what_changed else ()
-                cause, thing = _cause_and_object(row.orchestrator_finding)
+                cause, thing = orchestrator_cause_and_object(row.orchestrator_finding)
                 self.incidents[row.key] = replace(
                     known,
                     service=row.service,

@@ -1,0 +1,72 @@
+"""Removal of secrets and personal data from a recording that leaves its machine. No I/O.
+
+Names of services, hosts, files and database objects stay, because a diagnosis is about them.
+"""
+
+import ipaddress
+import re
+from collections.abc import Callable
+from functools import lru_cache
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.recording.file import IncidentRecording, RecordedInput
+from engine.telemetry.redaction import redact
+
+REMOVED = "<removed>"
+_FREE_TEXT = frozenset({"text", "person", "author", "title", "stack", "diff"})
+"""The fields that hold what a person wrote, a person's name, or the contents of a file."""
+_ADDRESS = re.compile(
+    r"(?<![\w.:])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|[23][0-9a-f]{3}:[0-9a-f:]{2,})",
+    re.IGNORECASE,
+)
+_FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
+_BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)\Z")
+"""A digest, a public key or a signature."""
+FieldEditor = Callable[[str, str], str]
+"""A function from the name of a field and its text to the new text. A list item has no name."""
+
+
+def redacted(recording: IncidentRecording) -> IncidentRecording:
+    """Return ``recording`` without secrets, personal data, public addresses, notes and diffs."""
+    addresses: dict[str, str] = {}
+
+    def placeholder(match: re.Match[str]) -> str:
+        try:
+            if not ipaddress.ip_address(match[0]).is_global:
+                return match[0]
+        except ValueError:
+            return match[0]
+        number = len(addresses) + 1  # The range 198.18.0.0/15 is reserved for tests.
+        return addresses.setdefault(match[0], f"198.18.{number >> 8 & 255}.{number & 255}")
+
+    def edit(field: str, text: str) -> str:
+        if field in _FREE_TEXT and text:
+            return "" if field in ("stack", "diff") else REMOVED
+        return _ADDRESS.sub(placeholder, redact(text))
+
+    return with_edited_texts(recording, edit)
+
+
+def with_edited_texts(recording: IncidentRecording, edit: FieldEditor) -> IncidentRecording:
+    """Return ``recording`` with every text in it passed through ``edit``."""
+
+    @lru_cache(maxsize=65_536)
+    def edited(field: bytes, string: bytes) -> bytes:
+        text = msgspec.json.decode(string, type=str)
+        if _BASE64.match(text):
+            return string
+        return msgspec.json.encode(edit(field[1:-1].decode(), text))
+
+    def edit_match(match: re.Match[bytes]) -> bytes:
+        if match[2] is None:
+            return edited(b"", match[1])
+        return edited(b"", match[1]) + b":" + edited(match[1], match[2])
+
+    header = _FIELD.sub(edit_match, msgspec.json.encode(replace(recording, inputs=())))
+    inputs = tuple(
+        RecordedInput(it.at_ms, it.agent, it.kind, msgspec.Raw(_FIELD.sub(edit_match, it.value)))
+        for it in recording.inputs
+    )
+    return replace(msgspec.json.decode(header, type=IncidentRecording), inputs=inputs)

@@ -1,0 +1,1 @@
+"""Replay of recorded incidents through the real planners, in virtual time."""

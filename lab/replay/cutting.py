@@ -1,0 +1,65 @@
+"""Turns the results of a scorecard run into recordings, one for each scenario."""
+
+import sys
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from pathlib import Path
+
+from engine.cli.program import VERSION
+from engine.core.codec import Malformed
+from engine.incidents.recording_export import RecordingSource
+from engine.recording.file import SUFFIX, write_recording
+from engine.recording.redaction import with_edited_texts
+from lab.scorecard.fleets import CHECKOUT, Scene
+from lab.scorecard.judge import judge
+from lab.scorecard.results import ResultStore, SceneResult
+
+
+def save_recordings(
+    store: ResultStore, fleet: str, scenes: Sequence[Scene], directory: Path
+) -> Iterator[str]:
+    """Write ``FLEET/SCENARIO.json.xz`` into ``directory`` for each valid result, and yield progress."""
+    for scene in scenes:
+        result = store.load(fleet, scene.name)
+        if result is None or judge(scene, result.recording).invalid:
+            continue
+        path = directory / fleet / f"{scene.name}{SUFFIX}"
+        try:
+            _save(result, path)
+        except Malformed as error:
+            yield f"{fleet}/{scene.name} was not saved: {error}"
+        else:
+            yield f"saved {path} ({path.stat().st_size / 1_000:.0f} kB)"
+
+
+def _save(result: SceneResult, path: Path) -> None:
+    run, observed = Path(result.logs), result.recording
+    recording = _source(run).recording(
+        round(observed.started_at * 1_000), round(observed.ended_at * 1_000)
+    )
+    if not recording.inputs:
+        raise Malformed(f"{run} has no telemetry of this scenario")
+    neutral = {
+        str(run): "/srv/fleet",
+        sys.prefix: "/opt/python",
+        str(CHECKOUT): "/opt/incident-commander",
+    }
+
+    def without_machine_paths(_field: str, text: str) -> str:
+        for prefix, name in neutral.items():
+            text = text.replace(prefix, name)
+        return text
+
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_recording(path, with_edited_texts(recording, without_machine_paths))
+    path.chmod(0o644)
+
+
+@lru_cache(maxsize=1)
+def _source(run: Path) -> RecordingSource:
+    genesis = next(run.glob("data/genesis.json"), None) or next(
+        run.glob("home/**/genesis.json"), None
+    )
+    if genesis is None:
+        raise Malformed(f"{run} has no data directory")
+    return RecordingSource(genesis.parent, VERSION)

@@ -1,0 +1,116 @@
+"""The engine's view of a replay, from which the real notifier code builds its messages."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.state_machine import StateEvent
+from engine.core.types import LedgerEntry
+from engine.incidents.views.degraded_workloads import workload_warnings
+from engine.incidents.views.state import Projection
+from engine.incidents.views.warnings import active_warnings
+from engine.notify.channel import Notification
+from engine.notify.delivery import DeliveryAction
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.json_payload import body_of
+from engine.notify.summary.impact import ImpactTracker
+from engine.notify.warnings import WarningGrouper
+from engine.recording.file import IncidentRecording
+from engine.recording.inputs import Input
+from engine.server.change_intake import ChangeIntake
+from engine.server.change_views import ChangeViews
+from engine.server.finding_texts import FindingTexts
+from engine.server.notifier_client import situation_of
+from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.replay.ledger import VirtualLedger
+
+
+class _VirtualClock:
+    now_ms = 0
+
+    def monotonic_ns(self) -> int:
+        return self.now_ms * 1_000_000
+
+    def unix_ms(self) -> int:
+        return self.now_ms
+
+
+class VirtualEngine:
+    """Follows the ledger and one agent's telemetry, and returns the webhooks that would be sent."""
+
+    def __init__(self, ledger: VirtualLedger, recording: IncidentRecording, scratch: Path) -> None:
+        """Start before the first ledger entry. The engine's files go into the directory ``scratch``."""
+        self._ledger = ledger
+        self._machine = machine = ledger.machine
+        self._clock = _VirtualClock()
+        self._window = SlidingWindow(machine.manifest, awaits_all=recording.is_demo)
+        self._projection = Projection(machine, self._window, recording.resources)
+        self._findings = FindingTexts(scratch / "ledger.sqlite", machine)
+        self._changes = ChangeIntake(
+            scratch / "changes.sqlite", machine, lambda: self._window.changes, self._clock
+        )
+        self._views = ChangeViews(
+            scratch / "ledger.sqlite", self._changes, machine, lambda: self._window.changes
+        )
+        self._undelivered = {it.id: it for it in recording.changes}
+        """The changes whose diffs the engine has not received yet."""
+        self._incidents, self._warnings = NotificationGrouper(), WarningGrouper()
+        self._sent: dict[str, tuple[object, ...]] = {}
+        self.impact = ImpactTracker()
+
+    def on_entry(self, entry: LedgerEntry, events: Sequence[StateEvent], at_ms: int) -> None:
+        """Process a ledger entry that the state machine has applied."""
+        if self._window.manifest is not self._machine.manifest:
+            self._window.follow(self._machine.manifest)
+        self._changes.follow(events, at_ms)
+        self._projection.ordered(entry, events, at_ms)
+
+    def receive(self, received: Input, now_ms: int) -> None:
+        """Process one recorded input."""
+        if not isinstance(received, Observation):
+            return
+        self._clock.now_ms = now_ms
+        self._window.add(received)
+        self._changes.see(received)
+        if isinstance(received, ChecksObservation):
+            self._findings.see(received.report)
+        if isinstance(received, ChangesObservation):
+            for key in self._undelivered.keys() & self._window.changes.by_id.keys():
+                self._changes.add(self._undelivered.pop(key))
+
+    def webhooks(self, now_ms: int) -> list[bytes]:
+        """Return the body of each notification that is new, or has a new stage, cause or next step."""
+        machine, impact, projection = self._machine, self.impact, self._projection
+        self._clock.now_ms = now_ms
+        self._changes.flush()
+        impact.see(projection.state(now_ms), [it.key for it in machine.open_incidents])
+        self._findings.update(now_ms)
+        impact.findings, projection.findings = self._findings.notified, self._findings.worst
+        impact.change_history = self._views.history(now_ms)
+        warnings = (
+            *active_warnings(machine, self._window, self._findings.newest, now_ms),
+            *self._views.warnings(impact.change_history, now_ms),
+            *workload_warnings(machine, self._window, projection.resources, now_ms),
+        )
+        situation = situation_of(
+            *(self._ledger.replay, self._window, projection.story.opened_ms, projection.resources),
+            *(now_ms, projection.story, impact),
+        )
+        situation = replace(situation, warnings=warnings)
+        bodies = []
+        for it in (
+            *self._incidents.step(situation, (), now_ms),
+            *self._warnings.step(situation, now_ms),
+        ):
+            state = (it.stage, it.revision, it.asked, it.cause_status, it.do)
+            if self._sent.get(it.name) != state:
+                self._sent[it.name] = state
+                bodies.append(body_of(Notification(DeliveryAction.CHANGE, it, it.name), now_ms))
+        return bodies
+
+    def close(self) -> None:
+        """Close the engine's files."""
+        self._findings.close()
+        self._changes.close()
