@@ -14,7 +14,7 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 from typing import cast
 
-from engine._compat.tables import read_rows, renamed_names
+from engine._compat.tables import moved_names, read_rows, renamed_names
 
 MOVED = {row[0]: row[1] for row in read_rows("moved_modules.txt")}
 PARTED = {"engine.resources.kubernetes_": "engine._compat.kept.kubernetes"}
@@ -64,12 +64,24 @@ def _renamed_in(module: ModuleType, released: str) -> tuple[str, str] | None:
     return None
 
 
+def _moved_from(module: ModuleType, released: str) -> tuple[str, str] | None:
+    """Return the defining module and the current name of what has left ``module``."""
+    if released.startswith("_"):
+        return None
+    renamed = (new for home, new in renamed_names().get(released, ()) if home == module.__name__)
+    for current in (released, *renamed):
+        if home := moved_names().get((module.__name__, current)):
+            return home, current
+    return None
+
+
 def _star_names(module: ModuleType) -> list[str]:
     """Return the names for ``from module import *``, each also in its released spelling."""
     names = vars(module)
     public = names.get(_DECLARED, [it for it in names if not it.startswith("_")])
     renamed = ((it, _renamed_in(module, it)) for it in renamed_names() if it not in names)
-    return [*public, *(it for it, found in renamed if found and found[1] in public)]
+    moved = (name for home, name in moved_names() if home == module.__name__)
+    return [*public, *moved, *(it for it, found in renamed if found and found[1] in public)]
 
 
 def _alias_lookup(
@@ -84,6 +96,10 @@ def _alias_lookup(
             home, current = found
             warnings.warn(f"{name} is now {home}.{current}", DeprecationWarning, stacklevel=2)
             return vars(module)[current]
+        if found := _moved_from(module, name):
+            home, current = found
+            warnings.warn(f"{name} is now {home}.{current}", DeprecationWarning, stacklevel=2)
+            return getattr(importlib.import_module(home), current)
         # A submodule is an attribute of its package as soon as any code has imported it.
         moved = MOVED.get(f"{module.__name__}.{name}", "")
         if moved in sys.modules:

@@ -20,6 +20,12 @@ def renamed_names() -> dict[str, list[tuple[str, str]]]:
 
 
 @cache
+def moved_names() -> dict[tuple[str, str], str]:
+    """Return the module that defines each name that has left its module, by that module and name."""
+    return {(module, name): home for module, name, home in read_rows("moved_names.txt")}
+
+
+@cache
 def _current_class_names() -> dict[str, str]:
     return {row[0]: row[1] for row in read_rows("stored_class_names.txt")}
 
