@@ -1,18 +1,25 @@
 """An agent's vote on a repair plan: checks common to all agents, then those of its role. No I/O."""
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents import (
+    communication,
+    detection,
+    diagnosis,
+    diagnosis_role,
+    prediction,
+    repair_planning,
+)
 from engine.agents.data_loss import loses_unsaved_data
 from engine.agents.direct_causes import DirectCause
-from engine.agents.finding_diagnosis import is_futile, rests_on_few_clients, with_direct_cause
+from engine.agents.finding_diagnosis import with_direct_cause
 from engine.agents.firsthand import is_relayed_only
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.changes import justifies_rollback
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.full_databases import restarts_full_database
-from engine.agents.judgement import PlanJudgement
-from engine.agents.orchestrator_findings import reject_if_operator_needed
+from engine.agents.judgement import PlanJudgement, reject_if_operator_needed
 from engine.agents.past_attempts import restarted_services
 from engine.agents.plan_doubts import ignores_doubt
+from engine.agents.plan_limits import is_futile, rests_on_few_clients
 from engine.agents.repair_fit import is_remedy_for
 from engine.agents.scope import suspects
 from engine.agents.suppression import is_plan_blocked
@@ -112,7 +119,7 @@ def _by_role(
             window, council.manifest, now_ms, among, restarted_services(incident)
         )
         ranked = diagnosis.Diagnosis(with_direct_cause(found.hypotheses, cause))
-        return diagnosis.assess_against(ranked, window, plan, now_ms)
+        return diagnosis_role.assess_against(ranked, window, plan, now_ms)
     brain = {
         AgentRole.DETECTION: detection.assess,
         AgentRole.PREDICTION: prediction.assess,

@@ -6,7 +6,7 @@ The first moments of an incident often show only that requests are affected. The
 from collections.abc import Collection, Sequence
 
 from engine.agents.broken_links import SCRAPE_SPAN_MS
-from engine.agents.direct_causes import with_dependencies
+from engine.agents.call_graph import with_dependencies
 from engine.agents.persistent_slowness import may_be_only_slow
 from engine.agents.stopwatch import Now
 from engine.checks.datastores.locks import BLOCKED, PILE_UP_MS

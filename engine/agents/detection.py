@@ -19,11 +19,11 @@ from engine.agents.backlogs import backlog_anomalies
 from engine.agents.change_suspects import change_anomalies
 from engine.agents.clean_exits import has_quit, has_quit_unmissed, misses_stopped
 from engine.agents.finding_anomalies import finding_anomalies
+from engine.agents.forecasts import forecasts
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import MIN_REPEATS
 from engine.agents.old_logs import logs_a_fault, logs_errors, rests_on_old_lines
 from engine.agents.orchestrator_findings import HEALTH_CHECK_MS, persistent_finding
-from engine.agents.prediction import forecasts
 from engine.agents.probe_evidence import FAILED_PROBE_PERMILLE, user_probe_anomalies
 from engine.agents.recovery import ALARM_PERMILLE, MIN_REQUESTS, is_external_caller
 from engine.agents.recovery import MIN_RECOVERY_MS as MIN_RECOVERY_MS

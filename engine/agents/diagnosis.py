@@ -6,23 +6,19 @@ forecasts. The result is converted to the state machine's types.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from functools import lru_cache
 
 import msgspec
 
 from engine.agents.broken_links import cut_off_callers
+from engine.agents.call_graph import entry_services, graph_of
 from engine.agents.check_causes import with_reason
 from engine.agents.exception_surges import last_new_exception, own_error_spike
 from engine.agents.facts import changed_ms, facts_of
 from engine.agents.finding_anomalies import VISITORS
-from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import find_cause_line
 from engine.agents.new_errors import new_errors, repeats_exception
 from engine.agents.orchestrator_findings import finding_needing_operator, outage_began_ms
-from engine.agents.persistent_slowness import stays_slow_after_restart
 from engine.agents.probe_evidence import user_impact_since_ms
-from engine.agents.recovery import is_external_caller
-from engine.agents.repair_fit import fixes_hypothesis
 from engine.agents.resource_kinds import resource_kind
 from engine.agents.service_internals import settings_changed_ms
 from engine.agents.stopped_services import is_forgotten
@@ -47,16 +43,10 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.lifecycle import STOP_OUTAGE_MS, ProcessLifecycleState
 from engine.core.types import (
-    AssessmentVerdict,
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
-    RemediationPlan,
-    Repair,
-    RestartService,
-    RuntimeParameterKind,
     ServiceName,
-    SetParameter,
     SignalId,
     SignalKind,
 )
@@ -270,12 +260,6 @@ def _for_users(
     return related if is_explained or is_earlier else ranking
 
 
-def entry_services(manifest: Manifest) -> set[ServiceName]:
-    """Return the services that users call directly."""
-    called = {it.callee for it in manifest.call if is_external_caller(it.caller, manifest)}
-    return called | {ServiceName(it.service) for it in manifest.promises if it.service}
-
-
 def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:
     """Return the ranking of suspects limited to the given services, with probabilities rescaled."""
     kept = [suspect for suspect in ranking.suspects if suspect.service in among]
@@ -286,53 +270,6 @@ def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:
         tuple(suspect._replace(probability=suspect.probability / left) for suspect in kept),
         ranking.nothing / left,
     )
-
-
-def assess(
-    window: SlidingWindow,
-    manifest: Manifest,
-    plan: RemediationPlan,
-    now_ms: int,
-    among: Collection[ServiceName] | None = None,
-    replaced: Collection[ServiceName] = (),
-) -> PlanJudgement:
-    """Vote on a plan by whether this agent's own diagnosis supports its target and its action."""
-    return assess_against(rank(window, manifest, now_ms, among, replaced), window, plan, now_ms)
-
-
-def assess_against(
-    diagnosis: Diagnosis, window: SlidingWindow, plan: RemediationPlan, now_ms: int
-) -> PlanJudgement:
-    """Vote on a plan by whether ``diagnosis`` supports its target and its action."""
-    if not diagnosis.hypotheses:
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
-    targets = {action.service for action in plan.actions}
-    of_target = [h for h in diagnosis.hypotheses if h.service in targets]
-    suspected = sum(h.probability_permille for h in of_target)
-    mended = sum(
-        h.probability_permille
-        for h in of_target
-        if any(_is_remedy(action, h, window, now_ms) for action in plan.actions)
-    )
-    best = diagnosis.hypotheses[0]
-    if suspected >= 500 and mended * 2 >= suspected:
-        return PlanJudgement(AssessmentVerdict.ACCEPT, mended, of_target[0].evidence)
-    if suspected >= 500 and mended * 5 <= suspected:
-        return PlanJudgement(AssessmentVerdict.REJECT, mended, of_target[0].evidence)
-    elsewhere = sum(h.probability_permille for h in diagnosis.hypotheses) - suspected
-    if elsewhere >= 700:
-        return PlanJudgement(AssessmentVerdict.REJECT, suspected, best.evidence)
-    return PlanJudgement(AssessmentVerdict.ABSTAIN, suspected)
-
-
-def _is_remedy(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether ``action`` would fix the fault if ``hypothesis`` is right."""
-    if not fixes_hypothesis(action, hypothesis):
-        return False
-    if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.ROUTE:
-        return action.about in cut_off_callers(window, hypothesis.service, now_ms)
-    is_in_vain = isinstance(action, RestartService) and hypothesis.kind is FaultKind.SLOW
-    return not (is_in_vain and stays_slow_after_restart(window, hypothesis.service, now_ms))
 
 
 # --- Input from the window ------------------------------------------------------------------------
@@ -402,20 +339,6 @@ def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
         changed_ms(window, name, now_ms) is not None
         or settings_changed_ms(window, name, now_ms) is not None
     )
-
-
-@lru_cache(maxsize=8)
-def graph_of(manifest: Manifest) -> DependencyGraph:
-    """Return the call graph of the manifest."""
-    names = [str(spec.name) for spec in manifest.service]
-    hidden = {
-        name: frozenset(
-            call.caller for call in manifest.call if call.callee == name and call.protocol != "http"
-        )
-        for name in names
-    }
-    reached_by = {name: frozenset({name, *map(str, manifest.callers_of(name))}) for name in names}
-    return DependencyGraph(reached_by, hidden)
 
 
 def _with_broken_links(

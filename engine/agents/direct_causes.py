@@ -11,6 +11,7 @@ to a full disk on which it keeps no file open.
 from collections.abc import Collection
 from typing import NamedTuple
 
+from engine.agents.call_graph import with_dependencies
 from engine.agents.change_suspects import is_effect_of_change, suspected_release_ms
 from engine.agents.clean_exits import is_missed
 from engine.agents.exception_surges import last_new_exception
@@ -125,17 +126,6 @@ def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:
     """Check whether ``finding`` began at about the same time as ``outage``."""
     offset_ms = finding.onset_ms - outage.onset_ms
     return not finding.recorded.preexisting and -LEAD_MS <= offset_ms <= LAG_MS
-
-
-def with_dependencies(
-    services: Collection[ServiceName], manifest: Manifest
-) -> frozenset[ServiceName]:
-    """Return ``services`` and all that they call, directly or indirectly. Guessed calls do not count."""
-    calls = [it for it in manifest.call if it.known_by != "guess"]
-    found = set(services)
-    while new := {it.callee for it in calls if it.caller in found} - found:
-        found |= new
-    return frozenset(found)
 
 
 def died_by_itself(

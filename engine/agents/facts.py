@@ -7,10 +7,10 @@ from engine.agents.broken_links import answers_any_caller
 from engine.agents.check_causes import fails_tls, restart_cannot_fix
 from engine.agents.clean_exits import has_quit_unmissed, is_missed
 from engine.agents.exception_surges import own_error_spike
+from engine.agents.forecasts import forecasts
 from engine.agents.logged_causes import find_cause_line, released_ms
 from engine.agents.orchestrator_findings import current_findings
 from engine.agents.persistent_slowness import LOOK_BACK_MS, is_slow_but_working
-from engine.agents.prediction import forecasts
 from engine.agents.probe_evidence import services_blocking_users
 from engine.agents.service_internals import internal_state
 from engine.agents.suppression import is_stopped, suppressed_until_ms

@@ -2,6 +2,8 @@
 
 import msgspec
 
+from engine.agents.logged_causes import line_needing_operator
+from engine.agents.orchestrator_findings import finding_needing_operator
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -12,6 +14,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 
 
 class PlanJudgement(msgspec.Struct, frozen=True):
@@ -45,3 +48,22 @@ def claimed_signal(plan: RemediationPlan) -> SignalKind:
     if kind in (FaultKind.SLOW, FaultKind.LOCKED):
         return SignalKind.LATENCY
     return SignalKind.TRAFFIC if kind is FaultKind.OVERLOADED else SignalKind.ERRORS
+
+
+def reject_if_operator_needed(
+    window: SlidingWindow, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement | None:
+    """Return a rejection if a log or the orchestrator shows a cause that needs an operator.
+
+    Otherwise return None. The proposer may have read the log before the cause appeared.
+    """
+    service = plan.hypothesis.service
+    line = line_needing_operator(window, service, now_ms)
+    if line is not None:
+        said = HypothesisEvidence(SignalId(service, SignalKind.LOGS), -4_000, line.template)
+        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
+    complaint = finding_needing_operator(window, service, now_ms)
+    if complaint is not None:
+        said = HypothesisEvidence(SignalId(service, SignalKind.EVENTS), -4_000, complaint.in_words)
+        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
+    return None

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from engine.agents import detection, prediction
+from engine.agents import detection, forecasts
 from engine.agents.change_suspects import requested_undo_signals
 from engine.agents.scope import IncidentScope, causes_of, joined_subjects
 from engine.agents.stopwatch import Now
@@ -254,7 +254,7 @@ class IncidentOpener:
     def _warn(self, now: Now) -> Iterator[Operation]:
         """Yield a warning for each resource forecast that the ledger does not yet have from this agent."""
         told = set[IncidentKey]()
-        for forecast in prediction.forecasts(self._window, now.unix_ms):
+        for forecast in forecasts.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
             if any(incident.subject == service for incident in self._council.open_incidents):
                 continue
@@ -276,12 +276,12 @@ class IncidentOpener:
         This agent and at least f others must have warned about it, where f is the number of faulty
         agents tolerated.
         """
-        for forecast in prediction.forecasts(self._window, now.unix_ms):
+        for forecast in forecasts.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
             if any(service in scope.shows_at for scope in scopes):
                 continue
             voices = self._council.warnings.get(self._council.next_key(service), {})
-            near = forecast.crosses_at_ms - now.unix_ms <= prediction.HORIZON_MS
+            near = forecast.crosses_at_ms - now.unix_ms <= forecasts.HORIZON_MS
             if near and len(voices) > self._council.genesis.f and self._agent in voices:
                 return service
         return None

@@ -5,18 +5,12 @@ It decides which findings open an incident and which need an operator.
 
 from msgspec.structs import replace
 
-from engine.agents.judgement import PlanJudgement
-from engine.agents.logged_causes import line_needing_operator, released_ms
+from engine.agents.logged_causes import released_ms
 from engine.agents.probe_evidence import user_impact_since_ms
 from engine.analysis.diagnosis.facts import is_preexisting
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import (
-    AssessmentVerdict,
-    HypothesisEvidence,
-    RemediationPlan,
     ServiceName,
-    SignalId,
-    SignalKind,
 )
 from engine.telemetry.probe_failures import PROBE
 from engine.telemetry.sliding_window import SlidingWindow
@@ -156,25 +150,6 @@ def blocks_requests(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         it.kind is OrchestratorFindingKind.FINDS_NO_POD
         for it in current_findings(window, service, now_ms)
     )
-
-
-def reject_if_operator_needed(
-    window: SlidingWindow, plan: RemediationPlan, now_ms: int
-) -> PlanJudgement | None:
-    """Return a rejection if a log or the orchestrator shows a cause that needs an operator.
-
-    Otherwise return None. The proposer may have read the log before the cause appeared.
-    """
-    service = plan.hypothesis.service
-    line = line_needing_operator(window, service, now_ms)
-    if line is not None:
-        said = HypothesisEvidence(SignalId(service, SignalKind.LOGS), -4_000, line.template)
-        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
-    complaint = finding_needing_operator(window, service, now_ms)
-    if complaint is not None:
-        said = HypothesisEvidence(SignalId(service, SignalKind.EVENTS), -4_000, complaint.in_words)
-        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
-    return None
 
 
 def _service_wide_findings(

@@ -5,8 +5,7 @@ Forecasts are computed from the agent's own recent telemetry by
 justifies an action only if the resource will run out too soon for an operator to respond.
 """
 
-import msgspec
-
+from engine.agents.forecasts import FORECAST_PERMILLE, HORIZON_MS, forecasts
 from engine.agents.judgement import PlanJudgement, claimed_signal
 from engine.agents.orchestrator_findings import has_failing_replica
 from engine.agents.probe_evidence import gets_no_answer
@@ -14,9 +13,7 @@ from engine.agents.service_internals import settings_changed_ms
 from engine.agents.symptom_location import indicator_services, worked_after_change
 from engine.analysis.diagnosis.calls import MIN_BAD
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
 from engine.core.types import (
-    Anomaly,
     AssessmentVerdict,
     FaultKind,
     HypothesisEvidence,
@@ -32,50 +29,12 @@ from engine.core.types import (
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
-HORIZON_MS = 600_000
-"""The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""
-FORECAST_PERMILLE = 900
-"""The likelihood that a forecast comes true: the precision measured in ``docs/design/detection.md``."""
 RECENT_MS = 4_500
 BEFORE_MS = 13_500
 MIN_TIME_LEFT_MS = 1_000
 LONG_AGO_MS = 100_000
 """Lookback for the earlier load, which is needed because a lasting overload becomes the baseline."""
 GROWTH_FACTOR = 1.2
-
-
-class LimitForecast(msgspec.Struct, frozen=True):
-    """A forecast of when a resource will reach its limit. Times are in Unix milliseconds."""
-
-    signal: SignalId
-    began_ms: int
-    """When the trend began."""
-    crosses_at_ms: int
-    earliest_ms: int
-    latest_ms: int
-    anomaly: Anomaly
-    """The forecast expressed as a current anomaly."""
-
-
-def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
-    """Return the forecasts of resources that will reach their limit, soonest first."""
-    if window.is_stale(now_ms):
-        return ()
-    return tuple(map(_forecast, window.outlook.standing(now_ms / 1_000)))
-
-
-def _forecast(foreseen: ExhaustionForecast) -> LimitForecast:
-    signal = SignalId(ServiceName(foreseen.service), SignalKind(foreseen.kind))
-    observed, usual = (round(1_000 * share) for share in (foreseen.share, foreseen.usual_share))
-    anomaly = Anomaly(signal, observed, usual, foreseen.samples, FORECAST_PERMILLE)
-    return LimitForecast(
-        signal,
-        began_ms=round(1_000 * foreseen.began_s),
-        crosses_at_ms=round(1_000 * foreseen.crosses_s),
-        earliest_ms=round(1_000 * foreseen.earliest_s),
-        latest_ms=round(1_000 * foreseen.latest_s),
-        anomaly=anomaly,
-    )
 
 
 def expects_recovery(

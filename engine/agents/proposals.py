@@ -9,7 +9,7 @@ from engine.agents import direct_causes, repair_planning
 from engine.agents.assessment import assess_plan, plan_ttl_ms, rests_on_relayed
 from engine.agents.conclusive import is_restart_premature
 from engine.agents.escalation import needs_escalation
-from engine.agents.finding_diagnosis import is_futile, with_direct_cause
+from engine.agents.finding_diagnosis import with_direct_cause
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.incident_findings import IncidentFindings
@@ -18,6 +18,7 @@ from engine.agents.past_attempts import (
     exhausted_actions,
 )
 from engine.agents.plan_doubts import with_approval_reasons
+from engine.agents.plan_limits import is_futile
 from engine.agents.probe_evidence import (
     has_yet_to_probe,
 )

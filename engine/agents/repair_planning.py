@@ -17,8 +17,8 @@ from engine.agents import detection
 from engine.agents.change_suspects import allows_rollback
 from engine.agents.facts import changed_ms
 from engine.agents.full_databases import restarts_full_database
-from engine.agents.judgement import PlanJudgement, reject_plan
-from engine.agents.orchestrator_findings import has_failing_replica, reject_if_operator_needed
+from engine.agents.judgement import PlanJudgement, reject_if_operator_needed, reject_plan
+from engine.agents.orchestrator_findings import has_failing_replica
 from engine.agents.persistent_slowness import is_slow_but_working
 from engine.agents.routes import (
     degraded_callers,

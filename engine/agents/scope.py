@@ -9,7 +9,7 @@ outside the scope is a separate incident, and so is one that begins later (``bel
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.agents.diagnosis import entry_services, graph_of
+from engine.agents.call_graph import entry_services, graph_of
 from engine.agents.recovery import ALARM_PERMILLE, is_external_caller
 from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest

@@ -1,6 +1,6 @@
 """The services that findings from access logs point to. No I/O."""
 
-from engine.agents.direct_causes import with_dependencies
+from engine.agents.call_graph import with_dependencies
 from engine.agents.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
 from engine.agents.suppression import is_stopped
 from engine.checks.traffic.findings import ROUTE_ERRORS

@@ -4,7 +4,7 @@
 to one of several open incidents.
 """
 
-from engine.agents import prediction, recovery
+from engine.agents import forecasts, recovery
 from engine.agents.past_attempts import (
     did_not_hold,
     is_shedding_load,
@@ -44,7 +44,7 @@ def is_over(
         return now_ms - since_ms >= recovery.MIN_RECOVERY_MS and not window.is_stale(now_ms)
     if not all(window.is_answered_well(service, 0) for service in joined):
         return False
-    ahead = prediction.forecasts(window, now_ms)
+    ahead = forecasts.forecasts(window, now_ms)
     if any(forecast.signal.service == incident.subject for forecast in ahead):
         return False  # The limit is still forecast. A lack of impact so far is not a recovery.
     # From format 3 on, the ledger records which checks failed (``engine.agents.sources``).

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from statistics import mean
 
-from engine.agents.orchestrator_findings import reject_if_operator_needed
+from engine.agents.judgement import reject_if_operator_needed
 from engine.core.types import AssessmentVerdict, RemediationPlan
 from engine.telemetry.sliding_window import SlidingWindow
 from lab.bench.bench_session import BenchSession, ProgressCallback

@@ -12,7 +12,13 @@ from types import MappingProxyType
 
 import msgspec
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents import (
+    communication,
+    detection,
+    diagnosis_role,
+    prediction,
+    repair_planning,
+)
 from engine.agents.judgement import PlanJudgement
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -46,7 +52,7 @@ ASSESSORS: Mapping[
 ] = MappingProxyType(
     {
         "detection": detection.assess,
-        "diagnosis": diagnosis.assess,
+        "diagnosis": diagnosis_role.assess,
         "prediction": prediction.assess,
         "resolution": repair_planning.assess,
         "communication": communication.assess,

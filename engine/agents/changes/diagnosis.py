@@ -4,15 +4,16 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from engine.agents.call_graph import with_dependencies
 from engine.agents.change_suspects import (
     CODE_KINDS,
     requested_undo_signals,
     sharing_suspected_release,
     suspected,
 )
-from engine.agents.changes.other_causes import KILLED, last_exit
 from engine.agents.diagnosis import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
-from engine.agents.direct_causes import DirectCause, with_dependencies
+from engine.agents.direct_causes import DirectCause
+from engine.agents.exits import KILLED, last_exit
 from engine.agents.orchestrator_findings import blocks_requests
 from engine.agents.scope import causes_of, initial_services, is_user_facing, suspects
 from engine.changes.verdicts.blame import Standing, Suspicion, cite_change, cited_change

@@ -2,8 +2,9 @@
 
 from msgspec.structs import replace
 
-from engine.agents.changes.other_causes import KILLED, Surroundings, last_exit
+from engine.agents.changes.other_causes import Surroundings
 from engine.agents.exception_surges import ERROR_LEVELS, is_client_error
+from engine.agents.exits import KILLED, last_exit
 from engine.agents.suppression import is_stopped
 from engine.changes.model import ChangeReadings, Period, RouteReadings
 from engine.changes.verdicts.outages import outage_periods

@@ -3,8 +3,10 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
+from engine.agents.call_graph import with_dependencies
 from engine.agents.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
-from engine.agents.direct_causes import LEAD_MS, with_dependencies
+from engine.agents.direct_causes import LEAD_MS
+from engine.agents.exits import KILLED, OUT_OF_MEMORY, last_exit
 from engine.agents.logged_causes import HIGH_SEVERITY_LEVELS
 from engine.agents.suppression import is_stopped
 from engine.changes.model import ChangeReadings
@@ -19,9 +21,6 @@ EFFECT_ONSET_MS = 30_000
 """A finding that begins later after a deployment's restart is not put down to the deployment."""
 SIMULTANEOUS_MS = 20_000
 """Deployments of neighbouring services that are this close together cannot be told apart by time."""
-KILLED = frozenset({"signal 9", "signal 15", "signal 2", "signal 1"})
-"""The exits of a process that was ended from outside."""
-OUT_OF_MEMORY = "out of memory"
 _MEMORY_CAUSE = "memory-used-up"
 _ANY_CHANGE_CAUSES = frozenset(
     {"settings-refused", "permission-denied", _MEMORY_CAUSE, "workers-used-up"}
@@ -121,16 +120,6 @@ def survey(
             if it not in effects and not it.is_traffic
         ),
     )
-
-
-def last_exit(window: SlidingWindow, service: ServiceName) -> str:
-    """Return how the service's process last ended by itself, such as ``code 1``, or an empty string."""
-    status, view = window.status(service), window.life(service)
-    if status is None or is_stopped(window, service):
-        return ""
-    if view is None:
-        return status.exit if window.awaits_all else ""
-    return status.exit or (status.last_exit if view.life.again else "")
 
 
 def _dependencies(window: SlidingWindow, service: ServiceName) -> set[ServiceName]:

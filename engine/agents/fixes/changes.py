@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from engine.agents.call_graph import with_dependencies
 from engine.agents.change_suspects import deployed_together, judged_release
 from engine.agents.changes.diagnosis import (
     is_blocked_by_change,
@@ -9,7 +10,6 @@ from engine.agents.changes.diagnosis import (
     with_blamed_change,
 )
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
-from engine.agents.direct_causes import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import DATA_STORE_VERSION, merged_risks

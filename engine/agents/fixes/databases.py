@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from engine.agents.direct_causes import with_dependencies
+from engine.agents.call_graph import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.fix_targets import MAX_CLOSED

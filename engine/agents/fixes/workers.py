@@ -1,6 +1,7 @@
 """Proposes and assesses the restart of a worker that has stopped taking jobs. No I/O."""
 
-from engine.agents.direct_causes import SETTLE_MS, with_dependencies
+from engine.agents.call_graph import with_dependencies
+from engine.agents.direct_causes import SETTLE_MS
 from engine.agents.finding_diagnosis import SUSPECTED_PERMILLE, with_direct_cause
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.past_attempts import exhausted_actions

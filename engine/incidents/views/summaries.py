@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.direct_causes import with_dependencies
+from engine.agents.call_graph import with_dependencies
 from engine.agents.scope import is_apart_from_users, is_user_facing, scope_of
 from engine.agents.sources import alert_digest
 from engine.consensus.cluster.findings import in_current_wording

@@ -5,7 +5,14 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents import (
+    communication,
+    detection,
+    diagnosis,
+    diagnosis_role,
+    prediction,
+    repair_planning,
+)
 from engine.agents.judgement import PlanJudgement
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -28,7 +35,7 @@ from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 Assess = Callable[[SlidingWindow, Manifest, RemediationPlan, int], PlanJudgement]
 BRAINS: dict[str, Assess] = {
     "detection": detection.assess,
-    "diagnosis": diagnosis.assess,
+    "diagnosis": diagnosis_role.assess,
     "prediction": prediction.assess,
     "resolution": repair_planning.assess,
     "communication": communication.assess,
@@ -139,7 +146,7 @@ def test_diagnosis_rejects_a_restart_of_a_bad_release() -> None:
     hypothesis = msgspec.structs.replace(plan.hypothesis, kind=FaultKind.HANG)
     other = action_catalogue.plan((restart,), hypothesis, SHOP, plan.not_after_ms)
 
-    assert diagnosis.assess(window, SHOP, other, now_ms).verdict is AssessmentVerdict.REJECT
+    assert diagnosis_role.assess(window, SHOP, other, now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_prediction_rejects_a_plan_that_comes_too_late() -> None:

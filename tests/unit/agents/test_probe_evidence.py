@@ -3,7 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents import (
+    communication,
+    detection,
+    diagnosis,
+    diagnosis_role,
+    prediction,
+    repair_planning,
+)
+from engine.agents.call_graph import graph_of
 from engine.agents.detection import fast_anomalies
 from engine.agents.escalation import needs_escalation
 from engine.agents.probe_evidence import (
@@ -406,7 +414,7 @@ def test_a_service_suspended_by_a_signal_is_restarted() -> None:
     said = [
         judge(eyes.window, SITE, restart, eyes.now_ms).verdict
         for judge in (
-            *(detection.assess, diagnosis.assess, repair_planning.assess),
+            *(detection.assess, diagnosis_role.assess, repair_planning.assess),
             *(prediction.assess, communication.assess),
         )
     ]
@@ -536,4 +544,4 @@ def test_only_a_service_that_went_down_recently_clears_its_callers(
 ) -> None:
     facts = {APP: ServiceFacts(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
 
-    assert blocked_callers(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused
+    assert blocked_callers(facts, graph_of(SITE), BEGAN_MS) == excused

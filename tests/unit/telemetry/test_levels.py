@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.agents.prediction import forecasts
+from engine.agents.forecasts import forecasts
 from engine.config.loader import EngineSettings, MetricLimitConfig
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.core.clock import SystemClock
