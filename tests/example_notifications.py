@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
-from engine.agents.sources import sources_of
+from engine.agents.detect.sources import sources_of
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.installation import COMMAND, PACKAGE
 from engine.core.types import (

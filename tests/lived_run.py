@@ -9,11 +9,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.agents.detect.detection import anomalies, incident_subject
 from engine.agents.detecting_window import create_window
-from engine.agents.detection import anomalies, incident_subject
-from engine.agents.diagnosis import rank
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import Anomaly, ServiceName
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.recorder import export_recording

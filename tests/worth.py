@@ -227,8 +227,8 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
 
     Most fleets have no call metrics (``counts_calls``) and rely on the orchestrator, health checks and logs.
     """
-    from engine.agents.diagnosis import rank
     from engine.core.types import FaultKind
+    from engine.diagnosis.service_ranking import rank
     from engine.telemetry.samples import LinkObservation, Observation, ServiceMetricsObservation
     from engine.telemetry.sliding_window import SlidingWindow
     from lab.bench.simulated_shop import SHOP, SimulatedShop

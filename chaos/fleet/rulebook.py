@@ -7,9 +7,7 @@ see whether that helped.
 
 from collections.abc import Iterator, Sequence
 
-from engine.agents.logged_causes import find_cause_line
-from engine.agents.repair_planning import SHED_S
-from engine.agents.routes import degraded_callers
+from engine.agents.fixes.repair_planning import SHED_S
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.types import (
@@ -22,6 +20,8 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
+from engine.symptoms.logged_causes import find_cause_line
+from engine.symptoms.routes import degraded_callers
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 

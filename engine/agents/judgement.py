@@ -2,8 +2,6 @@
 
 import msgspec
 
-from engine.agents.logged_causes import line_needing_operator
-from engine.agents.orchestrator_findings import finding_needing_operator
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -14,6 +12,8 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.symptoms.logged_causes import line_needing_operator
+from engine.symptoms.orchestrator_findings import finding_needing_operator
 from engine.telemetry.sliding_window import SlidingWindow
 
 

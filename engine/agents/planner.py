@@ -12,66 +12,54 @@ content comes from ``opening``, ``diagnosis``, ``conclusive``, ``proposals`` and
 from collections.abc import Iterator
 from itertools import islice
 
-from engine.agents import background_operations, diagnosis
-from engine.agents.assessment import has_valid_expiry
-from engine.agents.change_suspects import needs_revert_in_repository
-from engine.agents.changes.diagnosis import (
-    MAX_HOLD_MS,
-    awaits_change_log,
-    is_blocked_by_change,
-    suspected_change,
-    with_blamed_change,
-)
 from engine.agents.changes.judge import ChangeJudge
-from engine.agents.conclusive import CONCLUSIVE_PERMILLE, awaits_lock_finding, is_conclusive
-from engine.agents.finding_anomalies import bad_requests_since
-from engine.agents.finding_diagnosis import with_direct_cause
-from engine.agents.finding_reports import FindingReporter
-from engine.agents.fixes import planning as guarded
-from engine.agents.impact import ImpactMeter
-from engine.agents.incident_endings import IncidentEndings
-from engine.agents.opening import (
+from engine.agents.detect.finding_reports import FindingReporter
+from engine.agents.detect.opening import (
     DEPUTY_OPENS_AFTER_MS,
     FURTHER_OPENS_AFTER_MS,
     SETTLE_MS,
     IncidentOpener,
 )
-from engine.agents.past_attempts import (
-    load_shedding_ms,
-    recovered_before_action,
-    restarted_services,
-)
-from engine.agents.probe_evidence import (
-    reported_unhealthy,
-    suspects_of,
-    user_impact_since_ms,
-)
-from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
-from engine.agents.resource_kinds import known_hypotheses
-from engine.agents.scope import causes_of, initial_services, is_about_findings, suspects
-from engine.agents.severity import (
+from engine.agents.detect.severity import (
     UNMEASURED_WAIT_MS,
     failure_witnesses,
     is_too_early,
     measure_impact,
     severity_of,
 )
-from engine.agents.similar_incidents import weigh_by_history
-from engine.agents.sources import cited_by, sources_of
-from engine.agents.stopwatch import Now, Stopwatch
-from engine.agents.suppression import (
-    is_overdue,
-    is_widespread_failure,
-    restart_block_reason,
-    should_keep_waiting,
+from engine.agents.detect.sources import cited_by, sources_of
+from engine.agents.diagnose.change_diagnosis import (
+    MAX_HOLD_MS,
+    awaits_change_log,
+    is_blocked_by_change,
+    suspected_change,
+    with_blamed_change,
 )
+from engine.agents.diagnose.conclusive import (
+    CONCLUSIVE_PERMILLE,
+    awaits_lock_finding,
+    is_conclusive,
+)
+from engine.agents.diagnose.finding_diagnosis import with_direct_cause
+from engine.agents.fixes import planning as guarded
+from engine.agents.fixes.past_attempts import (
+    load_shedding_ms,
+    recovered_before_action,
+    restarted_services,
+)
+from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
+from engine.agents.records import background_operations
+from engine.agents.stopwatch import Now, Stopwatch
 from engine.agents.timeouts import (
     EXPIRY_MARGIN_MS,
     MIN_APPROVAL_TIME_MS,
     adjust_deadlines,
     deadlines,
 )
-from engine.agents.verification import has_failed
+from engine.agents.verify.impact import ImpactMeter
+from engine.agents.verify.incident_endings import IncidentEndings
+from engine.agents.verify.verification import has_failed
+from engine.agents.vote.assessment import has_valid_expiry
 from engine.changes.verdicts.blame import Standing, Suspicion
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
 from engine.consensus.state_machine import (
@@ -113,6 +101,23 @@ from engine.core.types import (
     SymptomSource,
     SymptomSourcesCited,
     SymptomSourcesCleared,
+)
+from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.resource_kinds import known_hypotheses
+from engine.diagnosis.scope import causes_of, initial_services, is_about_findings, suspects
+from engine.diagnosis.similar_incidents import weigh_by_history
+from engine.symptoms.change_suspects import needs_revert_in_repository
+from engine.symptoms.finding_anomalies import bad_requests_since
+from engine.symptoms.probe_evidence import (
+    reported_unhealthy,
+    suspects_of,
+    user_impact_since_ms,
+)
+from engine.symptoms.suppression import (
+    is_overdue,
+    is_widespread_failure,
+    restart_block_reason,
+    should_keep_waiting,
 )
 from engine.telemetry.sliding_window import STALE_MS, SlidingWindow
 

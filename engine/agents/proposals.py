@@ -5,30 +5,22 @@ from typing import Protocol
 
 import msgspec
 
-from engine.agents import direct_causes, repair_planning
-from engine.agents.assessment import assess_plan, plan_ttl_ms, rests_on_relayed
-from engine.agents.conclusive import is_restart_premature
-from engine.agents.escalation import needs_escalation
-from engine.agents.finding_diagnosis import with_direct_cause
+from engine.agents.diagnose.conclusive import is_restart_premature
+from engine.agents.diagnose.finding_diagnosis import with_direct_cause
+from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.fixes import planning as guarded
-from engine.agents.fixes.remedy import IncidentView
-from engine.agents.incident_findings import IncidentFindings
-from engine.agents.manual_actions import missing_readings, safety_objection
-from engine.agents.past_attempts import (
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.fixes.manual_actions import missing_readings, safety_objection
+from engine.agents.fixes.past_attempts import (
     exhausted_actions,
 )
-from engine.agents.plan_doubts import with_approval_reasons
-from engine.agents.plan_limits import is_futile
-from engine.agents.probe_evidence import (
-    has_yet_to_probe,
-)
-from engine.agents.requested_plans import assess_request
-from engine.agents.resource_kinds import known_evidence
-from engine.agents.scope import is_about_findings
+from engine.agents.fixes.plan_doubts import with_approval_reasons
+from engine.agents.fixes.plan_limits import is_futile
+from engine.agents.fixes.remedy import IncidentView
 from engine.agents.stopwatch import Now, Stopwatch
-from engine.agents.suppression import (
-    restart_block_reason,
-)
+from engine.agents.vote.assessment import assess_plan, plan_ttl_ms, rests_on_relayed
+from engine.agents.vote.requested_plans import assess_request
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
@@ -49,6 +41,15 @@ from engine.core.types import (
     PlanProposed,
     RemediationPlan,
     ServiceName,
+)
+from engine.diagnosis import direct_causes
+from engine.diagnosis.resource_kinds import known_evidence
+from engine.diagnosis.scope import is_about_findings
+from engine.symptoms.probe_evidence import (
+    has_yet_to_probe,
+)
+from engine.symptoms.suppression import (
+    restart_block_reason,
 )
 from engine.telemetry.probe_schedule import all_checked_ms
 from engine.telemetry.sliding_window import SlidingWindow

@@ -8,17 +8,12 @@ from functools import partial
 import msgspec
 import structlog
 
-from engine.agents.accusations import Accusations
 from engine.agents.detecting_window import create_window
-from engine.agents.observation_recorder import ObservationRecorder
 from engine.agents.planner import AgentPlanner, Now
 from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
-from engine.agents.probe_evidence import (
-    incident_probe_targets,
-    latest_probe_results,
-    starting_services,
-)
-from engine.agents.statement_log import StatementFile
+from engine.agents.records.accusations import Accusations
+from engine.agents.records.observation_recorder import ObservationRecorder
+from engine.agents.vote.statement_log import StatementFile
 from engine.config.loader import EngineSettings, settings_of
 from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
@@ -74,6 +69,11 @@ from engine.server.agent_successor import wait_for_takeover
 from engine.server.demo_telemetry import collect_demo
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
+from engine.symptoms.probe_evidence import (
+    incident_probe_targets,
+    latest_probe_results,
+    starting_services,
+)
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING
 import structlog
 from msgspec.structs import replace
 
-from engine.agents.probe_evidence import incident_probe_targets, starting_services
 from engine.config.loader import (
     EngineSettings,
     demo_settings_of,
@@ -118,6 +117,7 @@ from engine.stream.metrics import EngineMetric, process_metrics
 from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.state import Health, ScreenState
 from engine.stream.wire import Lane, LaneEvent
+from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.telemetry.buffer import TelemetryBuffer
 from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.records import MetricPoint, TraceSpan

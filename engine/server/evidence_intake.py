@@ -6,7 +6,6 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
-from engine.agents.probe_evidence import incident_probe_targets
 from engine.checks.evidence.describe import blocked_workers, occasion, summary_lines
 from engine.checks.evidence.model import EvidenceSnapshot, decode_snapshot, snapshot_digest
 from engine.checks.evidence.read.store import SnapshotStore
@@ -18,6 +17,7 @@ from engine.core.interfaces import Bus
 from engine.core.types import AuthorId
 from engine.server.evidence_recorder import REQUEST_SUBJECT, SnapshotReceipt, SnapshotRequest
 from engine.stream.state import IncidentRow, ScreenState
+from engine.symptoms.probe_evidence import incident_probe_targets
 
 POLL_INTERVAL_S = 0.5
 REQUEST_POLLS = (0, 4, 20, 60)

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.assessment import assess_plan
-from engine.agents.incident_findings import IncidentFindings
+from engine.agents.diagnose.incident_findings import IncidentFindings
+from engine.agents.vote.assessment import assess_plan
 from engine.changes.model import Change
 from engine.checks.datastores.locks import BLOCKED
 from engine.checks.fix_readings import Cleanup

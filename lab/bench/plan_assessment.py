@@ -12,14 +12,10 @@ from types import MappingProxyType
 
 import msgspec
 
-from engine.agents import (
-    communication,
-    detection,
-    diagnosis_role,
-    prediction,
-    repair_planning,
-)
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
 from engine.agents.judgement import PlanJudgement
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import AssessmentVerdict, RemediationPlan, RiskLevel

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.scope import causes_of
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import (
@@ -24,6 +23,7 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
+from engine.diagnosis.scope import causes_of
 from engine.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents import repair_planning
-from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     FaultKind,

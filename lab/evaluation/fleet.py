@@ -5,13 +5,10 @@ The records are converted back into an agent's sliding window of recent telemetr
 incident thereby becomes a regression test for the code that handled it.
 """
 
-from engine.agents.conclusive import CONCLUSIVE_PERMILLE
+from engine.agents.detect.detection import anomalies, has_recovered, incident_subject
+from engine.agents.detect.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
 from engine.agents.detecting_window import create_window
-from engine.agents.detection import anomalies, has_recovered, incident_subject
-from engine.agents.diagnosis import rank
-from engine.agents.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
-from engine.agents.recovery import MIN_RECOVERY_MS
-from engine.agents.scope import IncidentScope
+from engine.agents.diagnose.conclusive import CONCLUSIVE_PERMILLE
 from engine.consensus.cluster.fleet_manifest import (
     EXTERNAL_CALLER,
     CallSpec,
@@ -20,6 +17,9 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
 )
 from engine.core.types import ServiceName
+from engine.diagnosis.scope import IncidentScope
+from engine.diagnosis.service_ranking import rank
+from engine.symptoms.recovery import MIN_RECOVERY_MS
 from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.records_to_observations import RecordsToObservations, is_observation

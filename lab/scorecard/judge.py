@@ -7,8 +7,8 @@ from itertools import accumulate
 
 import msgspec
 
-from engine.agents.finding_anomalies import OVERLOADED_HOST
 from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
+from engine.symptoms.finding_anomalies import OVERLOADED_HOST
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene

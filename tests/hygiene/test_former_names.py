@@ -9,7 +9,7 @@ from types import ModuleType
 import pytest
 
 from engine._compat.import_hook import MOVED, present_name
-from engine._compat.tables import read_rows, renamed_names
+from engine._compat.tables import moved_names, read_rows, renamed_names
 from tests.hygiene.offered import ANYTHING, ROOT, Program
 from tests.hygiene.released import fits, read
 
@@ -25,6 +25,8 @@ REMADE = {
     "engine.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
 }
 """Calls of the first release that the second took otherwise: nothing can fit both."""
+REUSED_PACKAGES = {"engine.diagnosis"}
+"""Names of moved packages that are in use again. Each of their released modules has its own row."""
 
 
 def test_what_a_release_offered_is_there_and_called_as_it_was() -> None:
@@ -34,12 +36,15 @@ def test_what_a_release_offered_is_there_and_called_as_it_was() -> None:
     for module, released in read().items():
         here = present_name(module) or module
         assert here in today.modules, module
-        if released.moved_to:
+        if released.moved_to and module not in REUSED_PACKAGES:
             assert here == (present_name(released.moved_to) or released.moved_to)
         for name, ways in released.names.items():
             owner, dot, member = name.partition(".")
             spellings = [owner, *(it for _, it in renamed_names().get(owner, ()))]
-            found = (today.taken(here, f"{it}{dot}{member}") for it in spellings)
+            found = (
+                today.taken(moved_names().get((here, it), here), f"{it}{dot}{member}")
+                for it in spellings
+            )
             taken = next((it for it in found if it is not None), None)
             if taken is None and _has(_imported(module), name):
                 taken = ANYTHING
@@ -90,6 +95,14 @@ def test_every_released_name_gives_the_renamed_object() -> None:
         home = importlib.import_module(module)
         with pytest.warns(DeprecationWarning, match=current):
             assert getattr(home, released) is getattr(home, current)
+
+
+def test_every_name_that_has_left_its_module_gives_the_moved_object() -> None:
+    for (module, name), home in moved_names().items():
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", DeprecationWarning)
+            found = getattr(importlib.import_module(module), name)
+        assert found is vars(importlib.import_module(home))[name]
 
 
 def test_every_stored_class_name_leads_to_a_class() -> None:

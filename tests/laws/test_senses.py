@@ -5,10 +5,10 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.detection import anomalies, incident_subject
-from engine.agents.diagnosis import rank
-from engine.agents.repair_planning import plan
+from engine.agents.detect.detection import anomalies, incident_subject
+from engine.agents.fixes.repair_planning import plan
 from engine.core.types import Hypothesis
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (

@@ -3,9 +3,6 @@
 from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import Surroundings
-from engine.agents.exception_surges import ERROR_LEVELS, is_client_error
-from engine.agents.exits import KILLED, last_exit
-from engine.agents.suppression import is_stopped
 from engine.changes.model import ChangeReadings, Period, RouteReadings
 from engine.changes.verdicts.outages import outage_periods
 from engine.changes.verdicts.periods import extended, merged
@@ -13,6 +10,9 @@ from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvide
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
 from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ServiceName
+from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
+from engine.symptoms.exits import KILLED, last_exit
+from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
 from engine.telemetry.probe_failures import (

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
-from engine.agents.scope import is_about_findings, scope_of
 from engine.agents.stopwatch import Now
 from engine.changes.model import ChangeReadings, record_in_format
 from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
@@ -29,6 +28,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.scope import is_about_findings, scope_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 INTERVAL_MS = 1_000

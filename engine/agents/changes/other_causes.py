@@ -3,16 +3,16 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from engine.agents.call_graph import with_dependencies
-from engine.agents.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
-from engine.agents.direct_causes import LEAD_MS
-from engine.agents.exits import KILLED, OUT_OF_MEMORY, last_exit
-from engine.agents.logged_causes import HIGH_SEVERITY_LEVELS
-from engine.agents.suppression import is_stopped
 from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
 from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
+from engine.diagnosis.direct_causes import LEAD_MS
+from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
+from engine.symptoms.exits import KILLED, OUT_OF_MEMORY, last_exit
+from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
+from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -1,1 +1,1 @@
-"""The agents' rules for proposing and assessing guarded actions, one module for each subject."""
+"""The third stage of an incident: an agent chooses a fix, with one module for each kind of fix."""

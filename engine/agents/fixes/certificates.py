@@ -1,6 +1,5 @@
 """The remedy for an expired or expiring certificate: a reload, or a renewal and a reload. No I/O."""
 
-from engine.agents.finding_anomalies import signal_of
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.checks.fix_readings import CertificateFix, CertificateSource
 from engine.checks.synthetic.certificates import CHECKS, EXPIRED
@@ -13,6 +12,7 @@ from engine.core.types import (
     Repair,
     ServiceName,
 )
+from engine.symptoms.finding_anomalies import signal_of
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -2,14 +2,12 @@
 
 from collections.abc import Sequence
 
-from engine.agents.call_graph import with_dependencies
-from engine.agents.change_suspects import deployed_together, judged_release
-from engine.agents.changes.diagnosis import (
+from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.diagnose.change_diagnosis import (
     is_blocked_by_change,
     suspected_change,
     with_blamed_change,
 )
-from engine.agents.changes.other_causes import SIMULTANEOUS_MS
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import DATA_STORE_VERSION, merged_risks
@@ -33,6 +31,8 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.change_suspects import deployed_together, judged_release
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_LEAD_MS = 900_000

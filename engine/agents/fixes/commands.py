@@ -2,10 +2,8 @@
 
 from collections.abc import Iterator
 
-from engine.agents.finding_anomalies import signal_of
-from engine.agents.finding_diagnosis import SUSPECTED_PERMILLE
+from engine.agents.diagnose.finding_diagnosis import SUSPECTED_PERMILLE
 from engine.agents.fixes.remedy import IncidentView, Remedy
-from engine.agents.scope import causes_of, initial_services, scope_of
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.state_machine import IncidentLifecycleState
@@ -18,6 +16,8 @@ from engine.core.types import (
     RunCommand,
     ServiceName,
 )
+from engine.diagnosis.scope import causes_of, initial_services, scope_of
+from engine.symptoms.finding_anomalies import signal_of
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.records import label_digests
 from engine.telemetry.samples import AlertObservation

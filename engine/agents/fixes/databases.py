@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from engine.agents.call_graph import with_dependencies
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.fix_targets import MAX_CLOSED
@@ -21,6 +20,7 @@ from engine.core.types import (
     ServiceName,
     StopQuery,
 )
+from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

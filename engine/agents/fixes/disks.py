@@ -1,6 +1,5 @@
 """The remedy for a filesystem that is full or filling up: delete files of the allow-list. No I/O."""
 
-from engine.agents.finding_anomalies import location_of, signal_of
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.checks.fix_readings import Cleanup
 from engine.checks.host.disks import FILLING, FULL
@@ -14,6 +13,7 @@ from engine.core.types import (
     Repair,
     ServiceName,
 )
+from engine.symptoms.finding_anomalies import location_of, signal_of
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -3,16 +3,14 @@
 A guarded action removes a cause that a reading shows, so it is tried before any restart.
 """
 
-from engine.agents.changes.diagnosis import suspected_change, with_blamed_change
-from engine.agents.diagnosis import MIN_PERMILLE
-from engine.agents.finding_anomalies import location_of, signal_of
-from engine.agents.finding_diagnosis import CONFIRMED_PERMILLE, with_direct_cause
+from engine.agents.diagnose.change_diagnosis import suspected_change, with_blamed_change
+from engine.agents.diagnose.finding_diagnosis import CONFIRMED_PERMILLE, with_direct_cause
 from engine.agents.fixes import workers
 from engine.agents.fixes.commands import trigger_wait_ms
+from engine.agents.fixes.past_attempts import was_tried
 from engine.agents.fixes.registry import REMEDIES
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.agents.judgement import PlanJudgement, reject_plan
-from engine.agents.past_attempts import was_tried
 from engine.changes.verdicts.blame import Standing
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.action_guards import is_worker_restart
@@ -27,6 +25,8 @@ from engine.core.types import (
     RevertChange,
     ServiceName,
 )
+from engine.diagnosis.service_ranking import MIN_PERMILLE
+from engine.symptoms.finding_anomalies import location_of, signal_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_WAIT_MS = 75_000

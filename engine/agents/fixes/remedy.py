@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.direct_causes import DirectCause
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.core.types import AssessmentVerdict, GuardedAction, Hypothesis
+from engine.diagnosis.direct_causes import DirectCause
 from engine.telemetry.sliding_window import SlidingWindow
 
 

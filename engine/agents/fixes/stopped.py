@@ -1,9 +1,9 @@
 """The remedy for a dependency that was stopped and forgotten: start it, with approval. No I/O."""
 
 from engine.agents.fixes.remedy import IncidentView, Remedy
-from engine.agents.stopped_services import is_forgotten, manual_stop_ms
 from engine.core.lifecycle import START_TIME_TOLERANCE_MS
 from engine.core.types import AssessmentVerdict, GuardedAction, Hypothesis, StartService
+from engine.symptoms.stopped_services import is_forgotten, manual_stop_ms
 from engine.telemetry.sliding_window import SlidingWindow
 
 

@@ -1,12 +1,8 @@
 """Proposes and assesses the restart of a worker that has stopped taking jobs. No I/O."""
 
-from engine.agents.call_graph import with_dependencies
-from engine.agents.direct_causes import SETTLE_MS
-from engine.agents.finding_diagnosis import SUSPECTED_PERMILLE, with_direct_cause
+from engine.agents.diagnose.finding_diagnosis import SUSPECTED_PERMILLE, with_direct_cause
+from engine.agents.fixes.past_attempts import exhausted_actions
 from engine.agents.fixes.remedy import IncidentView
-from engine.agents.past_attempts import exhausted_actions
-from engine.agents.scope import initial_services
-from engine.agents.suppression import is_stopped, restart_block_reason
 from engine.checks.datastores.queues import BUSY_CONSUMER, stalled_worker
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
@@ -18,6 +14,10 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
+from engine.diagnosis.direct_causes import SETTLE_MS
+from engine.diagnosis.scope import initial_services
+from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.suppression import is_stopped, restart_block_reason
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -7,7 +7,6 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from engine.agents.sustained_anomalies import MIN_SLOWDOWN_SHARE, has_slowed
 from engine.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
 from engine.analysis.detection.impact_filter import ImpactFilter
 from engine.analysis.detection.incidents import IncidentGrouper
@@ -19,6 +18,7 @@ from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
 from engine.config.services import DEFAULT_SLO_LATENCY_MS
 from engine.incidents.backtest.responses import SampleGrid
+from engine.symptoms.sustained_anomalies import MIN_SLOWDOWN_SHARE, has_slowed
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.history import History
 from engine.telemetry.rates import as_rate_series

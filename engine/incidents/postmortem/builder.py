@@ -5,7 +5,6 @@ from itertools import islice, pairwise
 
 from msgspec.structs import replace
 
-from engine.agents.recovery import is_external_caller
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.attributes import has_recovery_status
@@ -60,6 +59,7 @@ from engine.notify.summary.impact import MAX_GAP_MS
 from engine.notify.summary.model import IncidentSummary, SuspectedCause
 from engine.notify.summary.requested_plans import proposal_origin
 from engine.stream.state import ScreenState, TimelineEntry
+from engine.symptoms.recovery import is_external_caller
 
 MAX_ANOMALIES = 6
 DUE_MS = 7 * 86_400_000

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.scope import is_apart_from_users
+from engine.diagnosis.scope import is_apart_from_users
 from engine.incidents.postmortem.collector import IncidentCollector
 from engine.incidents.postmortem.model import Impact
 from engine.notify.summary.builder import (

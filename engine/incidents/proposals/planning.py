@@ -1,6 +1,6 @@
 """Finds the plan that an API client means, and reports the votes on it. No I/O."""
 
-from engine.agents.manual_actions import offered_plans
+from engine.agents.fixes.manual_actions import offered_plans
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, PlanRequest

@@ -9,11 +9,8 @@ from typing import Literal
 
 import msgspec
 
-from engine.agents.backlogs import growing_queue
-from engine.agents.firsthand import RELAYED_ONLY, is_relayed_only
-from engine.agents.plan_doubts import restart_doubt
-from engine.agents.probe_evidence import services_blocking_users
-from engine.agents.suppression import is_stopped, restart_block_reason
+from engine.agents.fixes.plan_doubts import restart_doubt
+from engine.agents.vote.firsthand import RELAYED_ONLY, is_relayed_only
 from engine.changes.verdicts.blame import cited_change
 from engine.consensus.cluster.approval_reasons import WAITS_FOR_PEER
 from engine.consensus.cluster.findings import in_current_wording, remedy_for_finding
@@ -46,6 +43,9 @@ from engine.notify.summary.formatting import logged_cause_id
 from engine.notify.summary.model import SuspectedCause
 from engine.remediation.orchestrators.kubernetes.owners import remedy_for_workload
 from engine.remediation.resources.bindings import Binding, Kubernetes
+from engine.symptoms.backlogs import growing_queue
+from engine.symptoms.probe_evidence import services_blocking_users
+from engine.symptoms.suppression import is_stopped, restart_block_reason
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from engine.agents.scope import scope_of
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeVerdict, Digest, IncidentKey
+from engine.diagnosis.scope import scope_of
 from engine.incidents.views.undo_plans import describe_undo_plan
 from engine.notify.engine_status import (
     ActiveWarning,

@@ -6,19 +6,19 @@ would stay hidden behind it, so the notifier gets these failures beside the diag
 
 from collections.abc import Iterator
 
-from engine.agents.logged_causes import find_cause_line, logs_cause_repeatedly
-from engine.agents.recovery import is_external_caller
-from engine.agents.scope import causes_of, initial_services, joined_services, scope_of
 from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
+from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.notify.engine_status import Failure
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
 from engine.notify.summary.phrases import CAUSE_PHRASES, in_tense
+from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
+from engine.symptoms.recovery import is_external_caller
 from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
 

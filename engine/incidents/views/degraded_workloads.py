@@ -4,9 +4,9 @@ import hashlib
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-from engine.agents.scope import causes_of
 from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
 from engine.notify.engine_status import ActiveWarning
 from engine.remediation.resources.bindings import Binding, Kubernetes

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 
-from engine.agents.probe_evidence import services_blocking_users
 from engine.core.lifecycle import STARTING_STATES, Who
 from engine.core.types import ServiceChangeKind, ServiceChangeObserved, ServiceName
 from engine.notify.summary.actions import actor_name
 from engine.notify.summary.phrases import CHANGE_PHRASES
+from engine.symptoms.probe_evidence import services_blocking_users
 from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = ["failed_restart_advice"]

@@ -4,8 +4,6 @@ from collections.abc import Mapping
 
 import msgspec
 
-from engine.agents.clean_exits import has_quit
-from engine.agents.suppression import is_stopped
 from engine.consensus.state_machine import IncidentStateMachine, voting
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.types import AssessmentVerdict, ServiceName
@@ -15,6 +13,8 @@ from engine.notify.summary.actions import failed_actions
 from engine.notify.summary.phrases import join_with_and
 from engine.remediation.orchestrators.kubernetes.owners import owner_source
 from engine.remediation.resources.bindings import Binding, LocalBinding
+from engine.symptoms.clean_exits import has_quit
+from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = ["NOTHING_LEFT", "NOT_FOUND", "with_first_step"]

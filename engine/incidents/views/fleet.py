@@ -2,12 +2,6 @@
 
 from msgspec.structs import replace
 
-from engine.agents.clean_exits import has_quit, has_quit_unmissed
-from engine.agents.orchestrator_findings import current_findings
-from engine.agents.probe_evidence import user_probe_anomalies
-from engine.agents.recovery import ALARM_PERMILLE
-from engine.agents.scope import causes_of
-from engine.agents.suppression import suppressed_until_ms
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import (
@@ -19,9 +13,15 @@ from engine.core.lifecycle import (
     Who,
 )
 from engine.core.types import ServiceName
+from engine.diagnosis.scope import causes_of
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
 from engine.stream.state import Health, LinkRow, ServiceRow
+from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
+from engine.symptoms.orchestrator_findings import current_findings
+from engine.symptoms.probe_evidence import user_probe_anomalies
+from engine.symptoms.recovery import ALARM_PERMILLE
+from engine.symptoms.suppression import suppressed_until_ms
 from engine.telemetry.request_counts import RequestStep  # noqa: TC001
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries

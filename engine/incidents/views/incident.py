@@ -2,8 +2,6 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from engine.agents.scope import causes_of, initial_services, joined_subjects
-from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
 from engine.consensus.state_machine.action_results import actions_to_undo, attempt_to_undo
@@ -20,6 +18,7 @@ from engine.core.types import (
     Policy,
     RemediationPlan,
 )
+from engine.diagnosis.scope import causes_of, initial_services, joined_subjects
 from engine.incidents.views.blockers import blocking_reason
 from engine.incidents.views.commands import NO_BINDINGS
 from engine.incidents.views.commands import proposal_to_show as proposal_to_show
@@ -31,6 +30,7 @@ from engine.notify.summary.formatting import broke, describe_problem
 from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import ShownFinding
 from engine.stream.state import IncidentRow
+from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_OTHER_INCIDENTS = MAX_OPEN_INCIDENTS + MAX_DECLARED

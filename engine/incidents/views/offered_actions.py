@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from engine.agents.manual_actions import offered_plans
+from engine.agents.fixes.manual_actions import offered_plans
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import encode
 from engine.incidents.views.operation_text import actions_in_words

@@ -1,6 +1,5 @@
 """The warning that a person reads before approving a plan. No I/O."""
 
-from engine.agents.data_loss import unsaved_data
 from engine.agents.fixes.certificates import certificate_source
 from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
@@ -8,6 +7,7 @@ from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.summary.guarded_phrases import irreversibility_warning
 from engine.notify.summary.phrases import join_with_and
+from engine.symptoms.data_loss import unsaved_data
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_WARNING = "A database schema changed too and is not reverted, so the earlier version may not work with it."

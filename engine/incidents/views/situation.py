@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from engine.agents.scope import joined_subjects
 from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -24,6 +23,7 @@ from engine.core.types import (
     IncidentAcknowledged,
     IncidentKey,
 )
+from engine.diagnosis.scope import joined_subjects
 from engine.incidents.views.alarms import (
     FROZEN,
     escalation_alarms,

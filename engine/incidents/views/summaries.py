@@ -10,9 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.agents.call_graph import with_dependencies
-from engine.agents.scope import is_apart_from_users, is_user_facing, scope_of
-from engine.agents.sources import alert_digest
+from engine.agents.detect.sources import alert_digest
 from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.cause_status import incident_cause
@@ -25,6 +23,7 @@ from engine.core.types import (
     SignalKind,
     SourceKind,
 )
+from engine.diagnosis.scope import is_apart_from_users, is_user_facing, scope_of
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import IncidentResolution
 from engine.notify.summary.builder import (
@@ -46,6 +45,7 @@ from engine.notify.summary.phrases import VISITORS
 from engine.notify.summary.traffic_impact import WINDOW_MS, current_traffic_impact
 from engine.notify.summary.what_changed import what_changed
 from engine.stream.changes import change_as_of
+from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2

@@ -4,11 +4,11 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.agents.scope import scope_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import RevertChange
+from engine.diagnosis.scope import scope_of
 from engine.incidents.views.blockers import approval_reason, blocking_reason, not_done_because
 from engine.notify.summary.change_text import manual_undo
 from engine.stream.changes import ShownChange

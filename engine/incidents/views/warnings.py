@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
-from engine.agents.scope import scope_of
 from engine.checks.registry import CHECKS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import FindingsRaised
+from engine.diagnosis.scope import scope_of
 from engine.notify.engine_status import ActiveWarning
 from engine.notify.summary.findings import ledger_findings, registry_finding
 from engine.stream.findings import ShownFinding

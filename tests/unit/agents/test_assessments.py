@@ -5,15 +5,10 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from engine.agents import (
-    communication,
-    detection,
-    diagnosis,
-    diagnosis_role,
-    prediction,
-    repair_planning,
-)
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
 from engine.agents.judgement import PlanJudgement
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
@@ -29,6 +24,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis import service_ranking as diagnosis
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 

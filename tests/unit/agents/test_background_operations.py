@@ -5,8 +5,8 @@ Each is submitted once, and none in format 1.
 
 from msgspec.structs import replace
 
-from engine.agents.background_operations import KNOWN_AFTER_MS, due
 from engine.agents.planner import AgentPlanner, Now
+from engine.agents.records.background_operations import KNOWN_AFTER_MS, due
 from engine.consensus.cluster.catalogues import FIRST
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who

@@ -1,8 +1,8 @@
 """A queue that only grows is escalated. A queue that drains is no incident, however long it gets."""
 
-from engine.agents.backlogs import growing_queue
 from engine.consensus.state_machine import IncidentStatus
 from engine.incidents.views.alarms import escalation_alarms
+from engine.symptoms.backlogs import growing_queue
 from engine.telemetry.records import MetricPoint
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST

@@ -2,7 +2,8 @@
 
 import pytest
 
-from engine.agents import detection, diagnosis, repair_planning
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     AssessmentVerdict,
@@ -12,6 +13,7 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
+from engine.diagnosis import service_ranking as diagnosis
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 

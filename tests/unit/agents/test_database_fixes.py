@@ -3,10 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents import repair_planning
-from engine.agents.assessment import rests_on_relayed
-from engine.agents.fixes import planning
+from engine.agents.fixes import planning, repair_planning
 from engine.agents.fixes.remedy import IncidentView
+from engine.agents.vote.assessment import rests_on_relayed
 from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.database import DatabaseHistory, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight

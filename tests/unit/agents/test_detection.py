@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.agents.detection import (
+from engine.agents.detect.detection import (
     WARM_UP_MS,
     anomalies,
     has_recovered,

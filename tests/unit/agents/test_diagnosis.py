@@ -2,8 +2,6 @@
 
 import pytest
 
-from engine.agents.diagnosis import rank
-from engine.agents.facts import facts_of
 from engine.analysis.diagnosis.calls import CallSymptoms, symptoms_by_service
 from engine.analysis.diagnosis.evidence import EvidenceKind
 from engine.analysis.diagnosis.facts import ServiceFacts
@@ -19,6 +17,8 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceStatus,
 )
 from engine.core.types import FaultKind, ServiceName, SignalKind
+from engine.diagnosis.service_facts import facts_of
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, START_MS, ServiceImpairment, SimulatedShop

@@ -3,9 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.new_errors import new_errors
 from engine.agents.planner import AgentPlanner, Now
-from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
@@ -14,6 +12,8 @@ from engine.incidents.views import Projection
 from engine.incidents.views.check_facts import with_failed_check
 from engine.notify.summary.builder import SURE_PERMILLE
 from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.symptoms.new_errors import new_errors
+from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
     HealthCheckResult,

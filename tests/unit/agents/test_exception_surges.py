@@ -2,11 +2,11 @@
 
 import pytest
 
-from engine.agents.exception_surges import last_new_exception, own_error_spike
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import AgentId, InstanceId, ServiceName
 from engine.incidents.views.alarms import escalation_alarms
+from engine.symptoms.exception_surges import last_new_exception, own_error_spike
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.samples import LinkObservation, LogObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow

@@ -5,14 +5,14 @@ from statistics import median
 
 import pytest
 
-from engine.agents import diagnosis
-from engine.agents.escalation import needs_escalation
-from engine.agents.probe_evidence import probe_passed_since, user_probe_anomalies
-from engine.agents.suppression import restart_block_reason
+from engine.agents.fixes.escalation import needs_escalation
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import FaultKind
+from engine.diagnosis import service_ranking as diagnosis
 from engine.incidents.views.fleet import service_rows
 from engine.notify.summary.builder import describe_hypothesis
+from engine.symptoms.probe_evidence import probe_passed_since, user_probe_anomalies
+from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry import probe_failures as reasons
 from engine.telemetry.probe_schedule import (
     CancelCheckRequest,

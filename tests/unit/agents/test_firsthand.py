@@ -1,6 +1,6 @@
 """Relayed telemetry alone triggers no action, because forging it would mislead all agents."""
 
-from engine.agents.firsthand import RELAYED_ONLY, has_direct_evidence, is_relayed_only
+from engine.agents.vote.firsthand import RELAYED_ONLY, has_direct_evidence, is_relayed_only
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.incidents.views.alarms import escalation_alarms

@@ -1,7 +1,6 @@
 """A worker that receives no requests and was suspended by a signal."""
 
 from engine.agents.planner import AgentPlanner, Now
-from engine.agents.recovery import has_recovered
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,
@@ -10,6 +9,7 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
+from engine.symptoms.recovery import has_recovered
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.manual_actions import offered_plans
-from engine.agents.severity import MeasuredImpact, severity_of
+from engine.agents.detect.severity import MeasuredImpact, severity_of
+from engine.agents.fixes.manual_actions import offered_plans
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.codec import NO_DIGEST

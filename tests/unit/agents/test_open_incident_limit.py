@@ -1,7 +1,6 @@
 """Failures beyond the open-incident limit join one incident, which stays open until all end."""
 
 from engine.agents.planner import AgentPlanner, Now
-from engine.agents.scope import joined_subjects
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,
@@ -18,6 +17,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.scope import joined_subjects
 from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (

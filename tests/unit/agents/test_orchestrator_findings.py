@@ -2,8 +2,6 @@
 
 from msgspec.structs import replace
 
-from engine.agents.diagnosis import rank
-from engine.agents.orchestrator_findings import persistent_finding
 from engine.consensus.cluster.findings import (
     OrchestratorFinding,
     OrchestratorFindingKind,
@@ -12,8 +10,10 @@ from engine.consensus.cluster.findings import (
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
+from engine.diagnosis.service_ranking import rank
 from engine.remediation.resources.bindings import Kubernetes
 from engine.server.paging import escalation_alarms
+from engine.symptoms.orchestrator_findings import persistent_finding
 from tests.cluster_harness import DETECTION
 from tests.unit.agents.test_several_incidents import ActingSwarm
 

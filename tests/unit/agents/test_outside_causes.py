@@ -2,10 +2,8 @@
 
 import pytest
 
-from engine.agents import diagnosis, repair_planning
-from engine.agents.broken_links import cut_off_callers
-from engine.agents.diagnosis import rank
-from engine.agents.escalation import needs_escalation
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.escalation import needs_escalation
 from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import (
@@ -15,6 +13,9 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
+from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.service_ranking import rank
+from engine.symptoms.broken_links import cut_off_callers
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, LinkImpairment, ServiceImpairment, SimulatedShop

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.fixes import planning
+from engine.agents.fixes.manual_actions import offered_plans
 from engine.agents.fixes.remedy import IncidentView
-from engine.agents.manual_actions import offered_plans
 from engine.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER, UNCONSUMED
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS

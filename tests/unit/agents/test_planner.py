@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 import msgspec
 import pytest
 
-from engine.agents.past_attempts import recovered_before_action
+from engine.agents.fixes.past_attempts import recovered_before_action
+from engine.agents.fixes.repair_planning import is_outdated
 from engine.agents.planner import DEPUTY_OPENS_AFTER_MS, PEER_PROPOSES_AFTER_MS, AgentPlanner, Now
-from engine.agents.repair_planning import is_outdated
-from engine.agents.statement_log import StatementFile
 from engine.agents.timeouts import deadlines
+from engine.agents.vote.statement_log import StatementFile
 from engine.checks.model import RequestTotals
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.policy import StepTimeouts

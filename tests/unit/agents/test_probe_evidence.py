@@ -3,25 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents import (
-    communication,
-    detection,
-    diagnosis,
-    diagnosis_role,
-    prediction,
-    repair_planning,
-)
-from engine.agents.call_graph import graph_of
-from engine.agents.detection import fast_anomalies
-from engine.agents.escalation import needs_escalation
-from engine.agents.probe_evidence import (
-    incident_probe_targets,
-    latest_probe_results,
-    probes_show_recovery,
-    services_blocking_users,
-    starting_services,
-)
-from engine.agents.repair_planning import plan
+from engine.agents.detect import detection
+from engine.agents.detect.detection import fast_anomalies
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.fixes.repair_planning import plan
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.analysis.diagnosis.facts import ServiceFacts, blocked_callers
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import (
@@ -48,6 +35,15 @@ from engine.core.types import (
     ServiceName,
     SignalId,
     SignalKind,
+)
+from engine.diagnosis import service_ranking as diagnosis
+from engine.symptoms.call_graph import graph_of
+from engine.symptoms.probe_evidence import (
+    incident_probe_targets,
+    latest_probe_results,
+    probes_show_recovery,
+    services_blocking_users,
+    starting_services,
 )
 from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
 from engine.telemetry.ingest import Ingest, Sinks

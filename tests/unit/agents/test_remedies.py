@@ -5,10 +5,10 @@ from typing import get_args
 
 import pytest
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
-from engine.agents.routes import has_retrying_caller, removable_replicas
-from engine.agents.service_internals import internal_state
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
+from engine.agents.vote import communication, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
@@ -25,6 +25,9 @@ from engine.core.types import (
     SetParameter,
     SignalKind,
 )
+from engine.diagnosis import service_ranking as diagnosis
+from engine.symptoms.routes import has_retrying_caller, removable_replicas
+from engine.symptoms.service_internals import internal_state
 from engine.telemetry.samples import StatusObservation, UsageObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop

@@ -2,8 +2,7 @@
 
 from msgspec.structs import replace
 
-from engine.agents.diagnosis import rank
-from engine.agents.repair_planning import RESTART, ROLL_BACK, plan
+from engine.agents.fixes.repair_planning import RESTART, ROLL_BACK, plan
 from engine.consensus.cluster.action_catalogue import plan_rejection_reason
 from engine.consensus.cluster.runtime_parameters import BlockingSession
 from engine.core.types import (
@@ -17,6 +16,7 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 

@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.routes import degraded_callers
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
+from engine.agents.vote import communication, prediction
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     AssessmentVerdict,
@@ -18,6 +19,8 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis import service_ranking as diagnosis
+from engine.symptoms.routes import degraded_callers
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 

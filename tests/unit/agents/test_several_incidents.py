@@ -2,7 +2,6 @@
 
 import pytest
 
-from engine.agents.scope import causes_of, scope_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Automation, Rules
@@ -18,6 +17,7 @@ from engine.core.types import (
     SignalKind,
     StepExecuted,
 )
+from engine.diagnosis.scope import causes_of, scope_of
 from engine.telemetry.samples import AlertObservation
 from tests.cluster_harness import MANIFEST
 from tests.shop_stream import ServiceImpairment

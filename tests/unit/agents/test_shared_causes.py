@@ -3,8 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.old_logs import logs_a_fault
-from engine.agents.orchestrator_findings import current_findings
 from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.consensus.state_machine import IncidentStatus
@@ -12,6 +10,8 @@ from engine.core.lifecycle import OrchestratorPhase
 from engine.remediation.orchestrators.docker.replicas import findings
 from engine.remediation.orchestrators.docker.state import DockerContainer
 from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.symptoms.old_logs import logs_a_fault
+from engine.symptoms.orchestrator_findings import current_findings
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.test_errors_behind_proxy import BEGAN_MS, PROXY, REDIS, SHOP, Site
 from tests.unit.agents.test_work_in_progress import of_docker, unhealthy

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.agents.similar_incidents import MAX_WEIGHT, weigh_by_history
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentSignature
@@ -20,6 +19,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.similar_incidents import MAX_WEIGHT, weigh_by_history
 from engine.incidents.postmortem.wording import describe_reason
 from engine.incidents.views.operation_text import evidence_in_words
 from tests.cluster_harness import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, ClusterHarness

@@ -5,8 +5,8 @@ Such an agent never observed the failure, so the absence of anomalies proves not
 
 import pytest
 
+from engine.agents.detect.sources import is_source_healthy
 from engine.agents.planner import AgentPlanner, Now
-from engine.agents.sources import is_source_healthy
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (

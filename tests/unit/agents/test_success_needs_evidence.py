@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.assessment import assess_plan
-from engine.agents.past_attempts import recovered_before_action
-from engine.agents.shifted_baselines import is_slowness_learned
+from engine.agents.fixes.past_attempts import recovered_before_action
+from engine.agents.verify.shifted_baselines import is_slowness_learned
+from engine.agents.vote.assessment import assess_plan
 from engine.analysis.detection.live_detector import LiveDetector
 from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue

@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents import detection, diagnosis, prediction, repair_planning
-from engine.agents.suppression import is_plan_blocked, restart_block_reason
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
+from engine.agents.vote import prediction
 from engine.consensus.cluster.action_catalogue import plan as planned
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
@@ -32,7 +33,9 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis import service_ranking as diagnosis
 from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.symptoms.suppression import is_plan_blocked, restart_block_reason
 from engine.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,

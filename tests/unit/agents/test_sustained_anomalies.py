@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.agents.detection import anomalies, incident_subject
-from engine.agents.diagnosis import rank
-from engine.agents.firsthand import has_direct_evidence, is_relayed_only
-from engine.agents.recovery import has_recovered
+from engine.agents.detect.detection import anomalies, incident_subject
+from engine.agents.vote.firsthand import has_direct_evidence, is_relayed_only
 from engine.core.types import ServiceName, SignalKind
+from engine.diagnosis.service_ranking import rank
+from engine.symptoms.recovery import has_recovered
 from engine.telemetry.active_anomalies import ActiveAnomaly
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import RelayMarker

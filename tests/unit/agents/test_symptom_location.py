@@ -2,12 +2,9 @@
 
 import pytest
 
-from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.symptom_location import (
-    failing_datastore,
-    indicator_services,
-    worked_after_change,
-)
+from engine.agents.detect import detection
+from engine.agents.fixes import repair_planning
+from engine.agents.vote import communication, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     AssessmentVerdict,
@@ -21,6 +18,12 @@ from engine.core.types import (
     ServiceName,
     SignalId,
     SignalKind,
+)
+from engine.diagnosis import service_ranking as diagnosis
+from engine.symptoms.symptom_location import (
+    failing_datastore,
+    indicator_services,
+    worked_after_change,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from engine.agents.diagnosis import rank
 from engine.core.codec import encode
 from engine.core.types import CertificateSigned, Hypothesis, IncidentDiagnosed, PlanProposed
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry.logs import Tail, TemplateCounter
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.agents.probe_evidence import incident_probe_targets, starting_services
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import Policy, ServiceName
+from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.agents.detection import anomalies, incident_subject
-from engine.agents.diagnosis import rank
+from engine.agents.detect.detection import anomalies, incident_subject
+from engine.diagnosis.service_ranking import rank
 from engine.telemetry import recording
 from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
 from engine.telemetry.observations_to_records import records_of

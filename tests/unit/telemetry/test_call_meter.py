@@ -6,7 +6,7 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.detection import anomalies
+from engine.agents.detect.detection import anomalies
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,

@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from engine.agents.forecasts import forecasts
 from engine.config.loader import EngineSettings, MetricLimitConfig
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
 from engine.server.live_telemetry import LiveTelemetrySources
+from engine.symptoms.forecasts import forecasts
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import Observation, UsageObservation

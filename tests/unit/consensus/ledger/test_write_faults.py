@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.agents.statement_log import StatementFile
+from engine.agents.vote.statement_log import StatementFile
 from engine.consensus.effects import MinViewRecord
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.integrity import ledger_damage
@@ -237,7 +237,7 @@ def test_the_statement_log_keeps_every_statement_that_it_confirmed(
     tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch, fault: Fault
 ) -> None:
     """The file is compacted at the fifth statement. The sixth is written after the disk is repaired."""
-    monkeypatch.setattr("engine.agents.statement_log.MAX_KEPT", 2)
+    monkeypatch.setattr("engine.agents.vote.statement_log.MAX_KEPT", 2)
     statements = {name: AutomationFrozen(CommandId(name)) for name in "abcdef"}
     for after in disk.each_write():
         path = new_file(tmp_path, after, "spoken")

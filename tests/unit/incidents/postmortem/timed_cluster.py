@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.agents.observation_recorder import ObservationRecorder
+from engine.agents.records.observation_recorder import ObservationRecorder
 from engine.agents.stopwatch import Now
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import StateEvent

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.agents.sources import sources_of
+from engine.agents.detect.sources import sources_of
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import (
     Anomaly,

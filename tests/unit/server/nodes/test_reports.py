@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.detecting_window import create_window
-from engine.agents.firsthand import is_relayed_only
+from engine.agents.vote.firsthand import is_relayed_only
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.fleet_manifest import (

@@ -1,6 +1,6 @@
 """Telemetry sent with the shared token is not first-hand for an agent on another node either."""
 
-from engine.agents.firsthand import has_direct_evidence, is_relayed_only
+from engine.agents.vote.firsthand import has_direct_evidence, is_relayed_only
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.core.types import EnrolledRole
 from engine.server.nodes.reports import (

@@ -1,0 +1,219 @@
+"""Relates the findings of direct checks to open incidents. No I/O."""
+
+from collections.abc import Collection, Iterator
+
+from engine.checks.model import FindingSeverity
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.check_findings import active_findings
+from engine.core.types import (
+    CauseIdentified,
+    Digest,
+    FaultKind,
+    IncidentKey,
+    SignalId,
+    SourceKind,
+    SymptomSource,
+)
+from engine.diagnosis.direct_causes import (
+    LEAD_MS,
+    DirectCause,
+    Outage,
+    died_by_itself,
+    explains,
+    find_direct_cause,
+    fits,
+    may_be_effect,
+    may_follow,
+    onset_fits,
+    possible_origins,
+)
+from engine.diagnosis.scope import causes_of, is_about_findings, is_user_facing, scope_of
+from engine.symptoms.change_suspects import suspected
+from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
+from engine.symptoms.probe_evidence import user_impact_since_ms
+from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
+from engine.symptoms.stopped_services import is_forgotten
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.sliding_window import SlidingWindow
+
+MAX_DETECTION_MS = 60_000
+"""User impact that began longer before an incident opened belongs to an earlier problem."""
+
+
+class IncidentFindings:
+    """Tracks, for one agent, which findings belong to each open incident and which is its cause."""
+
+    def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
+        """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
+        self._council = council
+        self._window = window
+        self._outages: dict[IncidentKey, Outage] = {}
+        self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
+        """The critical findings that each incident has had, until they are cleared."""
+        self._causes: dict[IncidentKey, DirectCause | None] = {}
+        self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
+        """The findings that the last update dropped because their check has long been unable to run."""
+
+    def update(self, now_ms: int) -> None:
+        """Assign the current findings to the open incidents. Call this before any query."""
+        waiting = self._council.open_incidents
+        self._outages = {it.key: self._outage(it, now_ms) for it in waiting}
+        self._causes = {
+            key: find_direct_cause(self._window, it, now_ms) for key, it in self._outages.items()
+        }
+        before, self._own, self.expired = self._own, {}, {}
+        checks = self._window.checks
+        uncleared = {it.digest: it for it in checks.uncleared(now_ms)}
+        for incident in waiting:
+            known = before.get(incident.key, {})
+            self._own[incident.key] = {
+                digest: it
+                for digest, it in uncleared.items()
+                if it.is_critical and (digest in known or self._belongs(it, incident))
+            }
+            self.expired[incident.key] = [
+                it
+                for digest, it in known.items()
+                if digest not in uncleared and not checks.has_cleared(it.recorded, now_ms)
+            ]
+
+    @property
+    def onsets_ms(self) -> dict[IncidentKey, int]:
+        """When the symptoms of each open incident began."""
+        return {key: it.onset_ms for key, it in self._outages.items()}
+
+    def cause_of(self, incident: IncidentLifecycleState) -> DirectCause | None:
+        """Return the finding that explains ``incident``, or None."""
+        return self._causes.get(incident.key)
+
+    def findings_of(self, incident: IncidentLifecycleState) -> Collection[TrackedFinding]:
+        """Return the critical findings of ``incident`` that are not cleared, including unverified ones."""
+        return self._own.get(incident.key, {}).values()
+
+    def signals_of(self, incident: IncidentLifecycleState) -> set[SignalId]:
+        """Return the IDs of the signals that represent the findings of ``incident``."""
+        return {signal_of(it, self._council.manifest) for it in self.findings_of(incident)}
+
+    def sources_of(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
+        """Return the findings of ``incident`` in the form in which the ledger records them."""
+        found = self.findings_of(incident)
+        return [SymptomSource(SourceKind.CHECK, it.service, it.digest) for it in found]
+
+    def keeps_open(self, incident: IncidentLifecycleState) -> bool:
+        """Check whether ``incident`` has a critical finding that no check has cleared, or a deployment to undo.
+
+        The ledger counts too, because an agent that has just started knows no findings.
+        """
+        blamed = causes_of(incident) or {it.signal.service for it in incident.anomalies}
+        if self.findings_of(incident) or any(
+            it.needs_incident for it in suspected(self._window, blamed)
+        ):
+            return True
+        active = active_findings(self._council)
+        return any(
+            it in active and active[it].severity == FindingSeverity.CRITICAL
+            for it in self._recorded(incident)
+        )
+
+    def identified_cause(
+        self, incident: IncidentLifecycleState, now_ms: int
+    ) -> CauseIdentified | None:
+        """Return this agent's report of the cause of ``incident``, if direct evidence confirms one."""
+        cause = self.cause_of(incident)
+        if cause is not None:
+            found = cause.finding
+            report = CauseIdentified(incident.key, found.service, found.check.fault, found.digest)
+            return report if cause.is_confirmed and self._may_replace(incident, found) else None
+        diagnosed = incident.last_conclusive_diagnosis
+        if diagnosed is None or self._confirmed(incident) is not None:
+            return None
+        top = diagnosed.hypotheses[0]
+        is_halted = self._window.is_halted(top.service, now_ms)
+        if top.kind is not (FaultKind.HANG if is_halted else FaultKind.CRASH):
+            return None
+        if not is_forgotten(self._window, top.service, now_ms) and not died_by_itself(
+            self._window, top.service, self._outages[incident.key], now_ms
+        ):
+            return None
+        return CauseIdentified(incident.key, top.service, top.kind)
+
+    def _may_replace(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
+        """Check whether ``finding`` may take the place of the incident's confirmed cause, if it has one.
+
+        An effect may outlast its cause, as a queue does, and must not become the cause then.
+        """
+        confirmed = self._confirmed(incident)
+        if confirmed is None or confirmed.finding == finding.digest:
+            return True
+        if not confirmed.finding:
+            return not may_be_effect(finding) and confirmed.service in (
+                finding.service,
+                *finding.affected,
+            )
+        earlier = self._own[incident.key].get(confirmed.finding)
+        return earlier is not None and may_follow(earlier, finding, self._council.manifest)
+
+    def _confirmed(self, incident: IncidentLifecycleState) -> CauseIdentified | None:
+        cause = self._council.causes.get(incident.key)
+        return cause.confirmed.report if cause is not None and cause.confirmed is not None else None
+
+    def _recorded(self, incident: IncidentLifecycleState) -> Iterator[Digest]:
+        """Yield the findings that the ledger has as the symptoms or the cause of ``incident``."""
+        case = self._council.cases.get(incident.key)
+        for source, agents in case.sources.items() if case is not None else ():
+            if source.kind is SourceKind.CHECK and self._council.says_enough(agents):
+                yield Digest(source.digest)
+        if (confirmed := self._confirmed(incident)) is not None:
+            yield confirmed.finding
+
+    def _outage(self, incident: IncidentLifecycleState, now_ms: int) -> Outage:
+        known, manifest = self._outages.get(incident.key), self._council.manifest
+        loud = [it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
+        services = {it.service for it in loud or (it.signal for it in incident.anomalies)}
+        if is_user_facing(incident, manifest):
+            seen = (it.signal for found in incident.witnesses.values() for it in found)
+            services |= {it.service for it in seen if is_external_caller(it.caller, manifest)}
+        opened_by = known.opened_by if known is not None else frozenset()
+        if is_about_findings(incident) and not opened_by:
+            recorded = set(self._recorded(incident))
+            opened_by = frozenset(
+                it
+                for it in self._window.checks.critical(now_ms)
+                if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
+            )
+        onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
+        return Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
+
+    def _onset_ms(self, incident: IncidentLifecycleState, now_ms: int) -> int:
+        """Return when an incident's symptoms began. Used when this agent first sees the incident."""
+        recorded = set(self._recorded(incident))
+        # These exist only if the agent started after the incident had opened.
+        onsets = [
+            it.since_ms for key, it in active_findings(self._council).items() if key in recorded
+        ]
+        if not onsets and is_user_facing(incident, self._council.manifest):
+            since_ms = user_impact_since_ms(self._window, now_ms) or now_ms
+            onsets = [max(since_ms, now_ms - MAX_DETECTION_MS)]
+        return min(onsets, default=now_ms)
+
+    def _belongs(self, finding: TrackedFinding, incident: IncidentLifecycleState) -> bool:
+        """Check whether a critical finding is a symptom, the cause or an effect of ``incident``."""
+        outage, manifest = self._outages[incident.key], self._council.manifest
+        signal, cause = signal_of(finding, manifest), self.cause_of(incident)
+        if finding.digest in (*self._recorded(incident), *(it.digest for it in outage.opened_by)):
+            return True
+        if finding.check.id == OVERLOADED_HOST:
+            is_cause = cause is not None and cause.finding.digest == finding.digest
+            return is_cause and explains(finding, outage, manifest)
+        if finding.is_traffic:
+            is_in_scope = signal.service in scope_of(incident, manifest).suspects
+            return any(it.signal == signal for it in incident.anomalies) or (
+                is_user_facing(incident, manifest) and is_in_scope and onset_fits(finding, outage)
+            )
+        is_effect = (
+            (may_be_effect(finding) or not finding.is_cause)
+            and finding.onset_ms >= outage.onset_ms
+            and (finding.onset_ms <= outage.onset_ms + LEAD_MS or not is_about_findings(incident))
+            and not causes_of(incident).isdisjoint(possible_origins(finding, manifest))
+        )
+        return is_effect or fits(finding, outage, manifest)

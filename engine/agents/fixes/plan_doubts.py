@@ -1,0 +1,159 @@
+"""The reasons for which a fix must not run unattended, whatever trust it has earned. No I/O."""
+
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.agents.fixes import planning as guarded
+from engine.agents.fixes.remedy import IncidentView
+from engine.consensus.cluster.approval_reasons import (
+    BLAMED_BY_ELIMINATION,
+    FAULT_RETURNED,
+    WAITS_FOR_PEER,
+)
+from engine.consensus.state_machine.probation import relapsed_incidents
+from engine.core.types import (
+    FaultKind,
+    Hypothesis,
+    Policy,
+    RemediationPlan,
+    RestartReplica,
+    RestartService,
+    ServiceName,
+    SignalKind,
+)
+from engine.symptoms.exception_surges import own_error_spike
+from engine.symptoms.logged_causes import find_cause_line
+from engine.symptoms.new_errors import new_errors
+from engine.symptoms.traffic_suspects import RECENT_MS, traffic_suspects
+from engine.telemetry.samples import HealthCheckResult
+from engine.telemetry.sliding_window import SlidingWindow
+
+_SYMPTOM_KINDS = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW})
+_OWN_SIGNALS = frozenset(
+    {SignalKind.LIVENESS, SignalKind.RESTARTS, SignalKind.EVENTS, SignalKind.ALERT}
+)
+_GATEWAY_STATUSES = frozenset({502, 503, 504})
+
+
+class RestartDoubt(NamedTuple):
+    """Evidence that the fault of a running service may lie outside it."""
+
+    reason: str
+    """The id of the reason for approval."""
+    why: str
+    next_step: str
+    is_futile: bool = False
+    """Whether the restart is not even worth an approval."""
+
+
+def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
+    """Return why a restart of the suspected service may not help, or None if nothing suggests that."""
+    service = suspected.service
+    if _is_down(service, window, now_ms):
+        return None
+    wait = window.checks.sockets(service, now_ms).waits_for
+    if wait is not None and suspected.kind is not FaultKind.LEAK:
+        peer = f"{wait.service} ({wait.address})" if wait.service else wait.address
+        verb = "cannot connect to" if wait.is_connecting else "wait for"
+        return RestartDoubt(
+            WAITS_FOR_PEER,
+            f"its workers {verb} {peer}",
+            f"check {peer} and the network path from {service} to it",
+            # A monitored peer that shows no fault may be blocked by this service's own sessions.
+            is_futile=wait.is_connecting or not wait.service,
+        )
+    if suspected.kind not in _SYMPTOM_KINDS:
+        return None
+    if _is_unreached_store(service, window, now_ms):
+        step = f"check the firewall rules and the network path to {service}"
+        if window.checks.sockets(service, now_ms).owes_response:
+            why = "it is running and listening, and only an unanswered message suggests a hang"
+            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
+        why = "it is running and listening, and no connection waits for it"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    if _reports_backend_failures(service, window, now_ms):
+        why = "it responds, and reports that a backend fails"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"check the backends of {service}")
+    if _is_blamed_by_elimination(suspected, window, now_ms):
+        why = "nothing shows that the failed requests reached it"
+        step = "check the proxy's error log for the backend that fails"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
+    return None
+
+
+def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> RemediationPlan | None:
+    """Return ``plan`` with this agent's reasons for an approval, or None if it must not be proposed."""
+    machine, window = view.machine, view.window
+    restarted = (
+        it.service for it in plan.actions if isinstance(it, RestartService | RestartReplica)
+    )
+    suspects = (replace(plan.hypothesis, service=it) for it in restarted)
+    doubts = [doubt for it in suspects if (doubt := restart_doubt(it, window, view.now_ms))]
+    # A restart frees a queue's worker or a single replica from a connection that has died.
+    if any(it.is_futile for it in doubts) and not guarded.is_guarded(plan):
+        return None
+    reasons = {it.reason for it in doubts}
+    only_revives = all(
+        isinstance(it, RestartService | RestartReplica)
+        and _is_down(it.service, window, view.now_ms)
+        for it in plan.actions
+    )
+    # Drills inject the same fault into the demo shop again and again.
+    if not (only_revives or window.awaits_all) and relapsed_incidents(machine, view.incident):
+        reasons.add(FAULT_RETURNED)
+    if machine.law.fold >= 5:
+        return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
+    return None if reasons and machine.mode(plan, view.incident) is Policy.AUTO else plan
+
+
+def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
+    """Check whether ``plan`` is futile, or lacks the demand for an approval that this agent would add."""
+    if view.machine.current_request(view.incident) is not None:
+        return False  # A person decides on a requested plan.
+    own = with_approval_reasons(plan, view)
+    return own is None or bool(own.approval_reasons and not plan.approval_reasons)
+
+
+def _is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the process is dead or halted, so that a restart interrupts nothing."""
+    return bool(window.dead_for(service, now_ms)[0]) or window.is_halted(service, now_ms)
+
+
+def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a data store is ready for the connections that fail, as behind a firewall rule."""
+    spec = window.manifest.spec(service)
+    return (
+        spec is not None
+        and spec.kind != "http"
+        and window.checks.sockets(service, now_ms).is_accepting
+        and HealthCheckResult.UNWELL not in window.bad_answers(service, 0, now_ms)[:1]
+        and not window.keeps_waiting(service, now_ms)
+        and find_cause_line(window, service, now_ms) is None
+    )
+
+
+def _reports_backend_failures(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    return window.checks.sockets(service, now_ms).is_accepting and any(
+        it.proxy == service and it.status in _GATEWAY_STATUSES and it.idle_ms < RECENT_MS
+        for it in window.checks.failed_requests(now_ms)
+    )
+
+
+def _is_blamed_by_elimination(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the only evidence is a proxy's log that does not name the suspected service."""
+    service = suspected.service
+    failed = window.checks.failed_requests(now_ms)
+    named = [it for it in failed if it.service == service]
+    if not (named or (failed and service in traffic_suspects(window, now_ms))):
+        return False
+    signals = (it.signal for it in suspected.evidence if it.weight_permille > 0)
+    return not (
+        any(not it.is_guess for it in named)
+        or any(it.service == service and (it.kind in _OWN_SIGNALS or it.caller) for it in signals)
+        or window.bad_answers(service, 0, now_ms)
+        or window.keeps_waiting(service, now_ms)
+        or find_cause_line(window, service, now_ms)
+        or own_error_spike(window, service, now_ms)
+        or service in new_errors(window, now_ms)
+    )

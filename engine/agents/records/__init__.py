@@ -1,0 +1,1 @@
+"""The records that an agent submits apart from its decisions."""

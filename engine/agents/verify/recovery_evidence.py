@@ -1,0 +1,210 @@
+"""Tracks whether requests have succeeded where they failed, and whether fixes last. No I/O."""
+
+from collections.abc import Iterator
+
+from engine.agents.diagnose.incident_findings import MAX_DETECTION_MS, IncidentFindings
+from engine.agents.stopwatch import Now
+from engine.agents.verify.shifted_baselines import (
+    is_route_relearned,
+    is_slowness_learned,
+    services_with_expiring_anomalies,
+)
+from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
+from engine.checks.traffic_readings import FailedRequests
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
+from engine.consensus.state_machine.probation import relapsed_incidents
+from engine.core.types import IncidentKey, ServiceName, SignalId, SignalKind
+from engine.diagnosis.scope import causes_of, is_user_facing, other_scopes, scope_of
+from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike
+from engine.symptoms.recovery import ALARM_PERMILLE
+from engine.symptoms.sustained_anomalies import onsets_ms
+from engine.telemetry.sliding_window import SlidingWindow
+
+PROBATION_MS = 900_000
+"""How long a fault must stay away before its fix earns trust."""
+
+
+class RecoveryEvidence:
+    """One agent's record of the failed requests that no success has followed, for each open incident."""
+
+    def __init__(
+        self, machine: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
+    ) -> None:
+        """Start with no history. The caller keeps all three arguments up to date."""
+        self._machine = machine
+        self._window = window
+        self._findings = findings
+        self._failed_ms: dict[IncidentKey, list[int]] = {}
+        self._failed_calls_ms: dict[ServiceName, int] = {}
+        """For each service whose newest calls failed, when they did. This outlasts the window."""
+        self._failed_requests_ms: dict[ServiceName, int] = {}
+        """The same for the requests of each suspected service in an access log."""
+        self._unchecked: set[IncidentKey] = set()
+        """The incidents with a finding that expired because its check could not run."""
+        self._logged_ms: dict[ServiceName, int] = {}
+        """For each service whose log alone opened an incident, when it last logged the fault."""
+        self._served_ms: dict[ServiceName, int] = {}
+        """When a request or probe of each of those services last succeeded."""
+        self._relearned_ms: dict[IncidentKey, int] = {}
+        """When a symptom of each incident was last about to become the baseline."""
+        self._probation_ms: dict[IncidentKey, int] = {}
+
+    def update(self, now_ms: int) -> None:
+        """Read the newest requests. Call this at each step, after the findings were updated."""
+        incidents = self._machine.open_incidents
+        called = {it.key: self._called_services(it) for it in incidents}
+        self._failed_calls_ms = {
+            name: at_ms
+            for names in called.values()
+            for name in names
+            if (at_ms := self._last_failed_call_ms(name, now_ms))
+        }
+        self._failed_requests_ms = {
+            name: self._last_failed_request_ms(name, now_ms)
+            for it in incidents
+            for name in causes_of(it)
+        }
+        failed = {it.key: list(self._logged_failures(it, now_ms)) for it in incidents}
+        self._failed_ms = {
+            it.key: [
+                *(now_ms - each.idle_ms for each in failed[it.key]),
+                *filter(None, map(self._failed_calls_ms.get, called[it.key])),
+                *filter(None, map(self._failed_requests_ms.get, causes_of(it))),
+            ]
+            for it in incidents
+        }
+        logged = {name for it in incidents for name in self._logging_services(it)}
+        self._logged_ms = {it: self._last_logged_fault_ms(it, now_ms) for it in logged}
+        self._served_ms = {it: self._last_success_ms(it, now_ms) for it in logged}
+        self._relearned_ms = {
+            key: at_ms
+            for key, at_ms in self._relearned_ms.items()
+            if now_ms - at_ms < AWAIT_SUCCESS_MS
+        }
+        expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
+        for incident in incidents:
+            services = scope_of(incident, self._machine.manifest).shows_at if expiring else ()
+            if any(it in expiring for it in services) or any(
+                map(is_route_relearned, failed[incident.key])
+            ):
+                self._relearned_ms[incident.key] = now_ms
+        expired = {key for key, found in self._findings.expired.items() if found}
+        self._unchecked = (self._unchecked | expired) & called.keys()
+
+    def last_failure_ms(self, incident: IncidentLifecycleState) -> int:
+        """Return the time of the newest failure that no success has followed, or 0."""
+        return max(self._failed_ms.get(incident.key, ()), default=0)
+
+    def awaits_success(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether ``incident`` must stay open until requests succeed where they failed."""
+        return any(now_ms - it < AWAIT_SUCCESS_MS for it in self._failed_ms.get(incident.key, ()))
+
+    def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether something that failed has only fallen silent or become the baseline."""
+        is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
+        is_silent |= any(
+            self._served_ms.get(it, 0) <= self._logged_ms.get(it, 0)
+            for it in self._logging_services(incident)
+        )
+        is_baseline = incident.key in self._relearned_ms or any(
+            is_slowness_learned(it, self._window) for it in incident.anomalies
+        )
+        return is_silent or is_baseline or incident.key in self._unchecked
+
+    def lasting_fixes(self, now: Now) -> list[IncidentKey]:
+        """Return the incidents whose fix this agent has seen last for ``PROBATION_MS``."""
+        machine, now_ms = self._machine, now.monotonic_ms
+        self._probation_ms = {it: self._probation_ms.get(it, now_ms) for it in machine.probation}
+        relapsed = {key for it in machine.open_incidents for key in relapsed_incidents(machine, it)}
+        return [
+            key
+            for key, since_ms in self._probation_ms.items()
+            if now_ms - since_ms >= PROBATION_MS and key not in relapsed
+        ]
+
+    def _logged_failures(
+        self, incident: IncidentLifecycleState, now_ms: int
+    ) -> Iterator[FailedRequests]:
+        failed, manifest = self._window.checks.failed_requests(now_ms), self._machine.manifest
+        if not failed:
+            return
+        scope = scope_of(incident, manifest)
+        others = other_scopes(incident, self._machine.open_incidents, manifest)
+        related = scope.suspects if is_user_facing(incident, manifest) else scope.shows_at
+        services = related.difference(*(it.shows_at for it in others)) | scope.causes
+        onset_ms = self._findings.onsets_ms.get(incident.key, now_ms)
+        for it in failed:
+            if it.service in services and now_ms - it.idle_ms >= onset_ms - MAX_DETECTION_MS:
+                yield it
+
+    def _logging_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
+        """Return the services whose logs opened ``incident``, unless it has other evidence too."""
+        signals = [
+            it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE
+        ]
+        if any(it.kind is not SignalKind.LOGS for it in signals):
+            return set()
+        is_checked = incident_cause(self._machine, incident).finding is not None
+        return set() if is_checked else {it.service for it in signals}
+
+    def _last_logged_fault_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when ``service`` last logged a known cause, or an error as part of a spike."""
+        window, known_ms = self._window, self._logged_ms.get(service, now_ms)
+        is_sustained = SignalId(service, SignalKind.LOGS) in onsets_ms(window, now_ms)
+        spike = own_error_spike(window, service, now_ms)
+        times = (
+            window.last_logged_ms(service, it.template) or known_ms
+            for it in window.logs(service, known_ms, now_ms)
+            if it.cause
+            or (spike is not None and it.template == spike.template)
+            or (is_sustained and it.level in ERROR_LEVELS)
+        )
+        return max(times, default=known_ms)
+
+    def _last_success_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when a health check, call or logged request of ``service`` last succeeded, or 0."""
+        window, since_ms = self._window, now_ms - WINDOW_MS
+        calls = (
+            step.begin_ms - series.lag_ms
+            for link, series in window.links.items()
+            if link[1] == service
+            for step in series.steps(0, now_ms)
+            if step.counts.requests > 2 * step.counts.errors
+        )
+        requests = (
+            it.from_ms
+            for it in window.checks.requests.since(since_ms)
+            if service in (it.service, it.target) and it.requests > 2 * it.failed
+        )
+        _, healthy = window.health_ms(service)
+        return max((self._served_ms.get(service, 0), *healthy, *calls, *requests))
+
+    def _called_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
+        """Return the services whose failed calls, in traces or request metrics, opened ``incident``."""
+        signals = (it.signal for it in incident.anomalies if it.signal.kind is SignalKind.ERRORS)
+        links = ((it.caller, it.service) for it in signals)
+        return {
+            it[1] for it in links if it in self._window.links and not self._window.is_own_page(it)
+        }
+
+    def _last_failed_call_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when a call to ``service`` last failed, or 0 if calls have succeeded since."""
+        failed_ms, served_ms = self._failed_calls_ms.get(service, 0), 0
+        for series in (it for link, it in self._window.links.items() if link[1] == service):
+            for step in series.steps(now_ms - WINDOW_MS, now_ms):
+                if step.counts.requests > 2 * step.counts.errors:
+                    served_ms = max(served_ms, step.end_ms)
+                elif step.counts.requests:
+                    failed_ms = max(failed_ms, step.end_ms)
+        return failed_ms if failed_ms > served_ms else 0
+
+    def _last_failed_request_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when the newest logged requests of ``service`` failed, or 0 if most succeeded.
+
+        This shows a failure before there are enough requests for a finding.
+        """
+        for step in self._window.checks.requests.since(now_ms - WINDOW_MS):
+            if step.target == service:
+                return step.at_ms if step.requests <= 2 * step.failed else 0
+        return self._failed_requests_ms.get(service, 0)

@@ -1,0 +1,165 @@
+"""An agent's vote on a repair plan: checks common to all agents, then those of its role. No I/O."""
+
+from engine.agents.detect import detection
+from engine.agents.diagnose.finding_diagnosis import with_direct_cause
+from engine.agents.fixes import planning as guarded
+from engine.agents.fixes import repair_planning
+from engine.agents.fixes.changes import justifies_rollback
+from engine.agents.fixes.past_attempts import restarted_services
+from engine.agents.fixes.plan_doubts import ignores_doubt
+from engine.agents.fixes.plan_limits import is_futile, rests_on_few_clients
+from engine.agents.fixes.remedy import IncidentView
+from engine.agents.fixes.repair_fit import is_remedy_for
+from engine.agents.judgement import PlanJudgement, reject_if_operator_needed
+from engine.agents.vote import communication, diagnosis_role, prediction
+from engine.agents.vote.firsthand import is_relayed_only
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
+from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.direct_causes import DirectCause
+from engine.diagnosis.scope import suspects
+from engine.symptoms.data_loss import loses_unsaved_data
+from engine.symptoms.full_databases import restarts_full_database
+from engine.symptoms.suppression import is_plan_blocked
+from engine.telemetry.sliding_window import SlidingWindow
+
+
+def assess_plan(
+    role: AgentRole,
+    plan: RemediationPlan,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+    cause: DirectCause | None = None,
+) -> PlanJudgement:
+    """Return an agent's vote on a repair plan, based on its role and its recent telemetry.
+
+    ``cause`` is the finding that explains the incident, if this agent knows one.
+    """
+    if not has_valid_expiry(plan, council, now_ms, incident):
+        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+    if ignores_doubt(plan, IncidentView(incident, council, window, cause, now_ms)):
+        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+    if guarded.is_guarded(plan):
+        judgement = guarded.assess(plan, IncidentView(incident, council, window, cause, now_ms))
+        return _unless_relayed(judgement, plan, council, window, now_ms, incident)
+    if is_futile(plan, cause) or any(
+        restarts_full_database(it, window, now_ms) for it in plan.actions
+    ):
+        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+    told = reject_if_operator_needed(window, plan, now_ms)
+    if told is not None:
+        return told
+    if is_plan_blocked(window, plan, now_ms):
+        # Abstain, because agents learn at different times that an orchestrator has given up.
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+    if justifies_rollback(plan, IncidentView(incident, council, window, cause, now_ms)):
+        # The verdict replaces each role's own signs of a bad release, which miss a single route.
+        role = AgentRole.RESOLUTION
+    judgement = _by_role(role, plan, incident, council, window, now_ms, cause)
+    # These roles abstain for want of call counts or log lines, which a check makes unnecessary.
+    is_uninformed = role in (AgentRole.PREDICTION, AgentRole.COMMUNICATION) and not window.is_stale(
+        now_ms
+    )
+    if (
+        is_uninformed
+        and judgement.verdict is AssessmentVerdict.ABSTAIN
+        and _fixes_confirmed(plan, cause)
+    ):
+        judgement = PlanJudgement(AssessmentVerdict.ACCEPT, 900, plan.hypothesis.evidence[:1])
+    return _unless_relayed(judgement, plan, council, window, now_ms, incident)
+
+
+def _unless_relayed(
+    judgement: PlanJudgement,
+    plan: RemediationPlan,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+    incident: IncidentLifecycleState,
+) -> PlanJudgement:
+    """Turn an acceptance that rests on second-hand evidence into an abstention."""
+    if judgement.verdict is AssessmentVerdict.ACCEPT and rests_on_relayed(
+        plan, council, window, now_ms, incident
+    ):
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+    return judgement
+
+
+def _fixes_confirmed(plan: RemediationPlan, cause: DirectCause | None) -> bool:
+    """Check whether ``plan`` is a remedy for the fault that a check has confirmed."""
+    return (
+        cause is not None
+        and cause.is_confirmed
+        and all(
+            it.service == cause.service and is_remedy_for(it, cause.finding.check.fault)
+            for it in plan.actions
+        )
+    )
+
+
+def _by_role(
+    role: AgentRole,
+    plan: RemediationPlan,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+    cause: DirectCause | None,
+) -> PlanJudgement:
+    """Assess the plan with the checks specific to ``role``. Each of the five roles has its own."""
+    if role is AgentRole.DIAGNOSIS:
+        among = suspects(incident, council.open_incidents, council.manifest)
+        found = diagnosis.rank(
+            window, council.manifest, now_ms, among, restarted_services(incident)
+        )
+        ranked = diagnosis.Diagnosis(with_direct_cause(found.hypotheses, cause))
+        return diagnosis_role.assess_against(ranked, window, plan, now_ms)
+    brain = {
+        AgentRole.DETECTION: detection.assess,
+        AgentRole.PREDICTION: prediction.assess,
+        AgentRole.RESOLUTION: repair_planning.assess,
+        AgentRole.COMMUNICATION: communication.assess,
+    }[role]
+    return brain(window, council.manifest, plan, now_ms)
+
+
+def rests_on_relayed(
+    plan: RemediationPlan,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+    incident: IncidentLifecycleState | None = None,
+) -> bool:
+    """Check whether a plan would run without approval although its evidence is second-hand.
+
+    Evidence is second-hand if this agent has it only from the relay that copies telemetry to all agents,
+    or only from the requests of a few clients in an access log. The restart of a running Redis with
+    unsaved data is treated alike, so that it is never automatic.
+    """
+    if council.mode(plan, incident) is not Policy.AUTO:
+        return False
+    if is_relayed_only(window, plan.reached, now_ms) or loses_unsaved_data(plan, window):
+        return True
+    # A guarded action also needs a reading of its target, which no client can produce.
+    return not guarded.is_guarded(plan) and rests_on_few_clients(window, plan, now_ms)
+
+
+def plan_ttl_ms(
+    plan: RemediationPlan,
+    council: IncidentStateMachine,
+    incident: IncidentLifecycleState | None = None,
+) -> int:
+    """Return the maximum lifetime of a plan, which is longer if the plan needs approval."""
+    return council.rules.spans.of(council.mode(plan, incident))
+
+
+def has_valid_expiry(
+    plan: RemediationPlan,
+    council: IncidentStateMachine,
+    now_ms: int,
+    incident: IncidentLifecycleState | None = None,
+) -> bool:
+    """Check whether a plan has not expired and expires within the lifetime that policy allows."""
+    return now_ms < plan.not_after_ms <= now_ms + plan_ttl_ms(plan, council, incident)

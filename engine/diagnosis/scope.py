@@ -1,0 +1,259 @@
+"""The scope of an open incident, which allows several incidents to be open at once. No I/O.
+
+An incident's causes are the targets of its latest plan, or else the suspect of its latest
+diagnosis. Symptoms in their direct and indirect callers belong to the incident. Until a cause is
+named, any service that is connected by calls to the first symptoms may be the cause. A failure
+outside the scope is a separate incident, and so is one that begins later (``belonging``).
+"""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
+from engine.core.types import Anomaly, ServiceName, SignalKind
+from engine.symptoms.call_graph import entry_services, graph_of
+from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
+
+_STARVATION_KINDS = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
+"""The effects of a degraded service on its dependencies: it calls them late or not at all."""
+
+
+class IncidentScope(NamedTuple):
+    """The part of the fleet that belongs to one incident."""
+
+    causes: frozenset[ServiceName]
+    """The suspected root causes. Empty until one has been named."""
+    suspects: frozenset[ServiceName]
+    """The services that may be the cause."""
+    shows_at: frozenset[ServiceName]
+    """The services in which the incident's symptoms may appear."""
+
+    def explains(self, anomaly: Anomaly) -> bool:
+        """Check whether an anomaly is a symptom of this incident."""
+        signal = anomaly.signal
+        starved = signal.caller in self.shows_at and signal.kind in _STARVATION_KINDS
+        return signal.service in self.shows_at or starved
+
+
+def scope_of(
+    incident: IncidentLifecycleState, manifest: Manifest, joined: Iterable[ServiceName] = ()
+) -> IncidentScope:
+    """Return the services that belong to ``incident``: its causes, suspects and affected services.
+
+    ``joined`` holds further services whose failures were merged into the incident.
+    """
+    own = _own_scope(incident, manifest)
+    return own._replace(shows_at=own.shows_at | _with_callers(joined, manifest))
+
+
+def _own_scope(incident: IncidentLifecycleState, manifest: Manifest) -> IncidentScope:
+    causes, suspects = causes_of(incident), _connected(incident, manifest)
+    if causes:
+        return IncidentScope(causes, suspects | causes, _with_callers(causes, manifest))
+    if incident.status in OPERATOR_OWNED_STATUSES:
+        # Operators know only the reported symptoms, so a new failure needs its own incident.
+        return IncidentScope(
+            causes, suspects, _with_callers(initial_services(incident, manifest), manifest)
+        )
+    return IncidentScope(causes, suspects, suspects)
+
+
+def other_scopes(
+    incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
+) -> list[IncidentScope]:
+    """Return the scopes of the other open incidents whose cause has been diagnosed."""
+    apart = (other for other in waiting if other.key != incident.key)
+    return [scope_of(it, manifest) for it in apart if causes_of(it) and not _is_standing(it)]
+
+
+def affected_by_others(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
+    """Return the services affected by other open incidents, which ``incident`` should ignore.
+
+    If another incident has no diagnosed cause yet, the services where it began count as affected,
+    unless ``incident`` also began there.
+    """
+    manifest, waiting = council.manifest, council.open_incidents
+    named = (scope.shows_at for scope in other_scopes(incident, waiting, manifest))
+    unknown = (
+        initial_services(other, manifest)
+        for other in waiting
+        if other.key != incident.key and not causes_of(other) and not _is_standing(other)
+    )
+    own = joined_services(incident, council)
+    begun = frozenset[ServiceName]().union(*unknown) - initial_services(incident, manifest)
+    return begun.union(*named) - own
+
+
+def split_off_services(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
+    """Return the services that have an incident of their own and are unrelated to this one's cause.
+
+    Services that fail together are first reported as one incident. Once its cause is known, the
+    unrelated ones get their own incidents, and their anomalies no longer keep this one open.
+    """
+    manifest, causes = council.manifest, causes_of(incident)
+    if not causes:
+        return frozenset()
+    own = scope_of(incident, manifest, joined_services(incident, council)).shows_at
+    confirmed = (it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED)
+    elsewhere = {
+        service
+        for it in confirmed
+        if it.key != incident.key
+        for service in (ServiceName(it.subject), *causes_of(it))
+    }
+    return frozenset(elsewhere - own - {incident.subject})
+
+
+def suspects(
+    incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
+) -> frozenset[ServiceName]:
+    """Return the services that may be the cause of ``incident``, except other incidents' causes.
+
+    If the incident is about a service that is down, only that service and its dependencies are
+    suspects, because a caller cannot bring it down.
+    """
+    elsewhere = frozenset[ServiceName]().union(
+        *(scope.causes for scope in other_scopes(incident, waiting, manifest))
+    )
+    subject = ServiceName(incident.subject)
+    if not _is_down(subject, incident, manifest):
+        return scope_of(incident, manifest).suspects - elsewhere
+    reached_by = graph_of(manifest).reached_by
+    below = (spec.name for spec in manifest.service if subject in reached_by[spec.name])
+    return frozenset(below) - (elsewhere - {subject})
+
+
+def is_about_findings(incident: IncidentLifecycleState) -> bool:
+    """Check whether ``incident`` was opened only by findings of checks, without failing requests."""
+    loud = [it for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
+    return bool(loud) and all(it.signal.kind is SignalKind.EVENTS for it in loud)
+
+
+def is_user_facing(incident: IncidentLifecycleState, manifest: Manifest) -> bool:
+    """Check whether any agent that reported ``incident`` saw users' requests or a probe fail."""
+    seen = (it for found in incident.witnesses.values() for it in found)
+    return any(is_external_caller(it.signal.caller, manifest) for it in seen)
+
+
+def _is_standing(incident: IncidentLifecycleState) -> bool:
+    """Check whether ``incident`` is with the operators, and only a finding or a declaration opened it.
+
+    Such an incident may stay open for days, so it is not accepted as the explanation of other failures.
+    """
+    is_quiet = is_about_findings(incident) or not incident.witnesses
+    return is_quiet and incident.status in OPERATOR_OWNED_STATUSES
+
+
+def _is_down(service: ServiceName, incident: IncidentLifecycleState, manifest: Manifest) -> bool:
+    """Check whether ``incident`` began with ``service`` being down or unresponsive."""
+    signals = (it.signal for it in incident.anomalies)
+    return manifest.spec(service) is not None and any(
+        it.service == service and it.kind is SignalKind.LIVENESS for it in signals
+    )
+
+
+def joined_subjects(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> tuple[str, ...]:
+    """Return the services and SLOs that were merged into ``incident`` because too many were open.
+
+    A merge counts once f+1 agents have reported it, so that at least one of them is honest.
+    """
+    case = council.cases.get(incident.key)
+    joined = case.joined.items() if case is not None else ()
+    return tuple(subject for subject, voices in joined if council.says_enough(voices))
+
+
+def joined_services(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
+    """Return the services that were merged into ``incident``.
+
+    A merged SLO stands for the services that users call directly.
+    """
+    manifest = council.manifest
+    found = set[ServiceName]()
+    for subject in joined_subjects(incident, council):
+        if manifest.spec(subject) is not None:
+            found.add(ServiceName(subject))
+        else:
+            found |= entry_services(manifest)
+    return frozenset(found)
+
+
+def is_apart_from_users(
+    incident: IncidentLifecycleState, manifest: Manifest, probed: Iterable[str]
+) -> bool:
+    """Check whether ``incident`` is about services to which no known call of users leads.
+
+    Such an incident has no user impact, even if users fail while it is open. ``probed`` holds the
+    services that the probes request.
+    """
+    entries = {*entry_services(manifest), *probed}
+    if not (entries and manifest.call) or manifest.spec(incident.subject) is None:
+        return False
+    own = _with_callers(initial_services(incident, manifest) | causes_of(incident), manifest)
+    return entries.isdisjoint(own) and not is_user_facing(incident, manifest)
+
+
+def causes_of(incident: IncidentLifecycleState) -> frozenset[ServiceName]:
+    """Return the services believed to cause ``incident``.
+
+    These are the targets of its latest plan, or else the top suspect of its latest diagnosis.
+    """
+    for attempt in reversed(incident.attempts):
+        if attempt.live is not None:
+            return frozenset(action.service for action in attempt.live.plan.actions)
+        for diagnosed in reversed(attempt.diagnoses.values()):
+            if diagnosed.hypotheses:
+                return frozenset({diagnosed.hypotheses[0].service})
+    return frozenset()
+
+
+def initial_services(
+    incident: IncidentLifecycleState, manifest: Manifest
+) -> frozenset[ServiceName]:
+    """Return the services in which the incident was first detected."""
+    loud = {
+        anomaly.signal.service
+        for anomaly in incident.anomalies
+        if anomaly.likelihood_permille >= ALARM_PERMILLE
+    }
+    if manifest.spec(incident.subject) is not None:
+        loud.add(ServiceName(incident.subject))
+    elif not incident.anomalies:  # An operator declared the incident, about a machine or an SLO.
+        loud = {it.name for it in manifest.service if machine_subject(it.place) == incident.subject}
+        loud = loud or entry_services(manifest) or {it.name for it in manifest.service}
+    return frozenset(loud or {anomaly.signal.service for anomaly in incident.anomalies})
+
+
+def _connected(incident: IncidentLifecycleState, manifest: Manifest) -> frozenset[ServiceName]:
+    """Return the services where the incident began, their callers, and everything that those call.
+
+    Return all services if no calls are known.
+    """
+    everybody = frozenset(spec.name for spec in manifest.service)
+    if not manifest.call:
+        return everybody
+    above = _with_callers(initial_services(incident, manifest), manifest)
+    reached_by = graph_of(manifest).reached_by
+    return frozenset(name for name in everybody if not above.isdisjoint(reached_by[name]))
+
+
+def _with_callers(services: Iterable[ServiceName], manifest: Manifest) -> frozenset[ServiceName]:
+    """Return ``services`` and all their direct and indirect callers."""
+    reached_by = graph_of(manifest).reached_by
+    return frozenset(
+        ServiceName(name) for service in services for name in reached_by.get(service, ())
+    )
