@@ -4,7 +4,6 @@ import asyncio
 import resource
 import signal
 import time
-from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
@@ -22,6 +21,7 @@ from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot
 from chaos.fleet.small_disk import SmallDisk
 from chaos.fleet.traffic import ShopTrafficController
 from chaos.fleet.wiring import LOOPBACK, link_name, proxy_name
+from engine.core.procfs.read import read_process_state
 
 THROTTLE_PERIOD_S = 0.8
 """A throttled service runs once in each period.
@@ -242,10 +242,7 @@ class ShopExternalFaultTarget:
 
 def process_state(pid: int) -> str:
     """Return the process's state letter from ``/proc``, or ``""`` if the process does not exist."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    except (OSError, IndexError):
-        return ""
+    return read_process_state(pid) or ""
 
 
 async def _throttle_cpu(slot: ShopServiceSlot, share: float) -> None:

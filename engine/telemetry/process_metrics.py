@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.procfs.read import read_process_stat, ticks_per_second
 from engine.core.types import SignalKind
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import UsageObservation
@@ -20,7 +21,7 @@ __all__ = ["ProcessSampler"]
 
 EVERY_MS = 5_000
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
-TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+TICKS_PER_S = ticks_per_second()
 
 
 class ProcessUsage(msgspec.Struct, frozen=True):
@@ -74,15 +75,14 @@ class ProcessSampler:
 
     def _usage(self, pid: int, group: Path | None) -> ProcessUsage | None:
         folder = self._proc / str(pid)
-        # The program name is in parentheses and may contain any character.
-        fields = _text(folder / "stat").rpartition(")")[2].split()
-        if len(fields) < 22:
+        stat = read_process_stat(pid, self._proc)
+        if stat is None:
             return None  # The process has exited.
-        memory_bytes = int(fields[21]) * PAGE_BYTES
-        cpu_s = (int(fields[11]) + int(fields[12])) / TICKS_PER_S
+        memory_bytes = stat.resident_pages * PAGE_BYTES
+        cpu_s = stat.cpu_ticks / TICKS_PER_S
         limit = _text(group / "memory.max").strip() if group is not None else ""
         limit_bytes = int(limit) if limit.isdigit() else 0
-        if group is not None and (limit_bytes or _is_cgroup_root_process(fields[1], group)):
+        if group is not None and (limit_bytes or _is_cgroup_root_process(stat.parent_pid, group)):
             # Use the cgroup's totals: a container's first process often only starts the others.
             memory_bytes = _working_set(group) or memory_bytes
             cpu_s = _cpu_time(group) or cpu_s
@@ -92,7 +92,7 @@ class ProcessSampler:
             files = 0  # The process belongs to another user.
         return ProcessUsage(
             cpu_s=cpu_s,
-            threads=int(fields[17]),
+            threads=stat.threads,
             memory_bytes=memory_bytes,
             memory_limit_bytes=limit_bytes,
             files=files,
@@ -111,10 +111,10 @@ def _working_set(group: Path) -> int:
     return max(0, int(current) - sum(idle)) if current.isdigit() else 0
 
 
-def _is_cgroup_root_process(parent: str, group: Path) -> bool:
+def _is_cgroup_root_process(parent: int, group: Path) -> bool:
     """Check whether a process is the first of its cgroup, meaning that ``parent`` is not a member."""
     members = _text(group / "cgroup.procs").split()
-    return bool(members) and parent not in members
+    return bool(members) and str(parent) not in members
 
 
 def _cpu_time(group: Path) -> float:

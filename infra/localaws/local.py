@@ -19,6 +19,7 @@ from types import TracebackType
 import msgspec
 
 from engine.core.io.files import replace_file
+from engine.core.procfs.read import read_process_stat
 from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
 from infra.localaws.launch import LOG, EmulatorLaunch, LocalAwsFailed
@@ -235,11 +236,8 @@ def _read_record(folder: Path) -> _EmulatorRecord | None:
 
 def _start_ticks(pid: int) -> int | None:
     """Return a process's start time in clock ticks since boot, or None if it is not running."""
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except OSError:
-        return None
-    return None if fields[0] in "ZX" else int(fields[19])
+    stat = read_process_stat(pid)
+    return None if stat is None or stat.has_exited else stat.start_ticks
 
 
 def _is_alive(record: _EmulatorRecord) -> bool:

@@ -1,7 +1,6 @@
 """Benchmark of the swarm's startup time and its idle CPU and memory use, read from ``/proc``."""
 
 import asyncio
-import os
 import statistics
 import time
 from pathlib import Path
@@ -14,13 +13,13 @@ from chaos.drill.observation import EngineStateFollower
 from chaos.drill.run import READY_TIMEOUT_S
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.process.supervisor import read_states
+from engine.core.procfs.read import read_cpu_seconds
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 
 START_TARGET_S = 15.0
 CPU_TARGET_PERCENT = 50.0
 MEMORY_TARGET_MB = 600.0
-_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class IdleCostSample(msgspec.Struct, frozen=True):
@@ -35,8 +34,7 @@ class IdleCostSample(msgspec.Struct, frozen=True):
 
 def cpu_seconds(pid: int) -> float:
     """Return the user and system CPU time that a process has used, from ``/proc/PID/stat``."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS
+    return read_cpu_seconds(pid)
 
 
 def pss_mb(pid: int) -> float:

@@ -6,7 +6,6 @@ so concurrent submissions become separate decisions.
 """
 
 import asyncio
-import os
 import signal
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -23,6 +22,7 @@ from engine.consensus.runtime import ReplicaRuntime
 from engine.consensus.settings import settings_of
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
+from engine.core.procfs.read import read_cpu_seconds
 from lab.bench.committee import OPERATOR, BenchCommittee
 from lab.bench.signature_counting import CountingVerifier, SignatureTally
 
@@ -63,9 +63,9 @@ class NatsCommittee:
         tally = self._bench.tally
         tally.clear()
         room = asyncio.Semaphore(under_way)
-        server_started, started = _cpu_s(self._pid), process_time()
+        server_started, started = read_cpu_seconds(self._pid), process_time()
         waited = await asyncio.gather(*(self._decide(operations, room) for _ in range(decisions)))
-        spent, server_spent = process_time() - started, _cpu_s(self._pid) - server_started
+        spent, server_spent = process_time() - started, read_cpu_seconds(self._pid) - server_started
         echoed = [await self._echo.round_trip_s() for _ in range(decisions)]
         return BusCost(
             1000 * spent / decisions, 1000 * tally.floor_s() / decisions,
@@ -172,8 +172,3 @@ async def _end(process: asyncio.subprocess.Process) -> None:
     if process.returncode is None:
         process.send_signal(signal.SIGTERM)
         await process.wait()
-
-
-def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -21,6 +21,7 @@ from engine.cli.connect import FILE
 from engine.cli.instance_config import data_dir_for
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT
+from engine.core.procfs.read import read_all_process_stats, ticks_per_second
 
 PRODUCT, NETDATA, MONIT = "Incident Commander", "Netdata", "Monit"
 PORTS = range(8101, 8107)
@@ -65,18 +66,13 @@ def process_tree(root: int) -> dict[int, float]:
     """
     children: defaultdict[int, list[int]] = defaultdict(list)
     ticks: dict[int, int] = {}
-    for stat in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            fields = stat.read_text().rpartition(")")[2].split()
-        except OSError:
-            continue
-        pid = int(stat.parent.name)
-        children[int(fields[1])].append(pid)
-        ticks[pid] = sum(map(int, fields[11:15]))
+    for stat in read_all_process_stats():
+        children[stat.parent_pid].append(stat.pid)
+        ticks[stat.pid] = stat.cpu_ticks + stat.children_cpu_ticks
     tree = [root] if root in ticks else []
     for pid in tree:
         tree.extend(children[pid])
-    return {pid: ticks[pid] / os.sysconf("SC_CLK_TCK") for pid in tree}
+    return {pid: ticks[pid] / ticks_per_second() for pid in tree}
 
 
 def measure(roots: Mapping[str, int], wait: Callable[[], object]) -> dict[str, ToolCost]:

@@ -6,13 +6,13 @@ import sys
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from pathlib import Path
 
 import msgspec
 import numpy as np
 
 from chaos.drill.environment import PROJECT
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.procfs.read import read_cpu_seconds
 from lab.bench.bench_session import BenchSession
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure
@@ -134,7 +134,7 @@ def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
     try:
         line = process.stdout.readline()
         wall_s = time.monotonic() - begun_s
-        cpu_s = _cpu_s(process.pid)
+        cpu_s = read_cpu_seconds(process.pid)
     finally:
         with suppress(ProcessLookupError):
             process.terminate()
@@ -143,8 +143,3 @@ def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
         last = (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
         raise ValueError(f"the window did not start: {last}")
     return wall_s, cpu_s
-
-
-def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -12,6 +12,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.core.paths import DataPaths
+from engine.core.procfs.read import read_process_stat, ticks_per_second
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.sources import read_service_state
@@ -24,7 +25,6 @@ PAIRS = 4
 SETTLES_S = 5.0
 """Unmeasured settling time after each pause or resume."""
 MINUTES = round(2 * PAIRS * (INTERVAL_S + SETTLES_S) / 60)
-_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class MonitoringOverhead(msgspec.Struct, frozen=True):
@@ -113,10 +113,5 @@ def with_children(pids: Sequence[int]) -> list[int]:
 
 def _cpu_seconds(pids: Sequence[int]) -> float:
     """Return the CPU seconds used by ``pids`` and their descendants, including exited ones."""
-    ticks = 0
-    for pid in with_children(pids):
-        with suppress(OSError):
-            # Read bytes, because the process name may be truncated in the middle of a character.
-            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-            ticks += sum(map(int, fields[11:15]))
-    return ticks / _TICKS
+    stats = filter(None, map(read_process_stat, with_children(pids)))
+    return sum(it.cpu_ticks + it.children_cpu_ticks for it in stats) / ticks_per_second()

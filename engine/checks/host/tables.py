@@ -7,6 +7,7 @@ from ipaddress import ip_address
 import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.procfs.tcp import TcpState, decode_socket_address, parse_tcp_rows
 from engine.core.types import FaultKind
 
 WARNING_SHARE = 0.8
@@ -94,21 +95,16 @@ def busiest_destination(rows: Iterable[str], ports: range) -> tuple[str, int]:
     destinations, so the ports run out for one destination at a time. Closed connections to the
     loopback address are not counted, because Linux reuses their ports at once.
     """
-    counts: Counter[str] = Counter()
+    active: Counter[str] = Counter()
     closed: Counter[str] = Counter()
-    for fields in map(str.split, rows):
-        if len(fields) > 3 and ":" in fields[1] and int(fields[1].rpartition(":")[2], 16) in ports:
-            (closed if fields[3] == "06" else counts)[fields[2]] += 1
-    named = Counter({_address(it): count for it, count in counts.most_common(8)})
-    for it, count in closed.most_common(8):
-        if not (name := _address(it)).startswith(("127.", "::1 ", "::ffff:127.", "::ffff:7f")):
-            named[name] += count
-    return next(iter(named.most_common(1)), ("", 0))
-
-
-def _address(written: str) -> str:
-    """Convert the kernel's hexadecimal, little-endian ``ADDRESS:PORT`` to text."""
-    address, _, port = written.partition(":")
-    raw = bytes.fromhex(address)
-    ordered = b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4))
-    return f"{ip_address(ordered)} port {int(port, 16)}"
+    time_wait = TcpState.TIME_WAIT
+    for row in parse_tcp_rows(rows):
+        if row.local_port in ports:
+            (closed if row.state is time_wait else active)[row.remote_hex] += 1
+    destinations: Counter[str] = Counter()
+    for counts in (active, closed):
+        for remote_hex, count in counts.most_common(8):
+            host, port = decode_socket_address(remote_hex)
+            if counts is active or not ip_address(host).is_loopback:
+                destinations[f"{host} port {port}"] += count
+    return next(iter(destinations.most_common(1)), ("", 0))

@@ -16,6 +16,7 @@ from engine.config.discovery.log_selection import WrittenFile, choose_log, is_js
 from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, outgoing, read
+from engine.core.procfs.read import read_tcp_lines
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.discovered import DiscoveredService, StartupSettings
 from engine.remediation.orchestrators.health_checks import is_proxy
@@ -218,9 +219,8 @@ def _socket_inodes(family: Iterable[int], proc: Path = PROC) -> set[int]:
 
 
 def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
-    """Yield all TCP sockets in the network namespace of a process."""
-    for table in ("tcp", "tcp6"):
-        yield from read(_text(proc / str(pid) / "net" / table))
+    """Return the listening and established TCP sockets in the network namespace of a process."""
+    return read("".join(read_tcp_lines(pid, proc)))
 
 
 def _network(pid: int) -> str:

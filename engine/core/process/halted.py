@@ -4,9 +4,10 @@ import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
+from engine.core.procfs.read import PROC, read_process_state
+
 __all__ = ["is_halted", "is_stopped", "tree_of"]
 
-PROC = Path("/proc")
 MAX_PROCESSES = 256
 """Maximum number of processes that are visited in one tree."""
 
@@ -23,12 +24,7 @@ def is_halted(first: int, proc: Path = PROC) -> bool:
 
 def is_stopped(pid: int, proc: Path = PROC) -> bool:
     """Check whether a signal has stopped a process."""
-    try:
-        # Read bytes: the process name may be truncated in the middle of a UTF-8 character.
-        stat = (proc / str(pid) / "stat").read_bytes()
-    except OSError:
-        return False
-    return stat.rpartition(b")")[2].split()[:1] == [b"T"]
+    return read_process_state(pid, proc) == "T"
 
 
 def tree_of(

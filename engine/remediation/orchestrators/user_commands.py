@@ -20,6 +20,7 @@ from pathlib import Path
 import structlog
 
 from engine.core.process.priority import normal_priority_hook
+from engine.core.procfs.read import read_boot_time_s, read_process_stat, ticks_per_second
 from engine.remediation.orchestrators.command.binding import CommandBinding
 from engine.remediation.orchestrators.command_safety import objection_to
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
@@ -232,11 +233,12 @@ def process_start_time(pid: int) -> tuple[str, int]:
 
     Return an empty string and 0 if the process is gone or not visible.
     """
-    try:
-        ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
-        boot = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-        stat = Path("/proc/stat").read_text()
-    except (OSError, ValueError, IndexError):
+    stat = read_process_stat(pid)
+    if stat is None or (booted_s := read_boot_time_s()) is None:
         return "", 0
-    since_s = next((int(it.split()[1]) for it in stat.splitlines() if it.startswith("btime ")), 0)
-    return f"{ticks} {boot}", since_s * 1_000 + ticks * 1_000 // os.sysconf("SC_CLK_TCK")
+    try:
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    except OSError:
+        return "", 0
+    ticks = stat.start_ticks
+    return f"{ticks} {boot_id}", booted_s * 1_000 + ticks * 1_000 // ticks_per_second()

@@ -12,6 +12,7 @@ from engine.changes.host.launch import MAX_WORDS
 from engine.changes.host.servers import Loading, is_general_program, server_of
 from engine.checks.datastores.read.processes import MAX_WRAPPERS, process_tree
 from engine.checks.host.read import proc
+from engine.core.procfs.read import read_process_stat, ticks_per_second
 
 CLOCK_STEP_MS = 20
 """The kernel records start times and file times in steps of up to 10 ms each."""
@@ -76,21 +77,17 @@ def _is_lasting(child: Process, main: Process) -> bool:
 
 def started_ms(pid: int) -> int:
     """Return when a process started, in Unix milliseconds, or 0 if it has ended."""
-    fields = _stat_fields(pid)
-    if len(fields) < 20:
+    stat = read_process_stat(pid)
+    if stat is None:
         return 0
     booted_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
-    return int((booted_s + int(fields[19]) / os.sysconf("SC_CLK_TCK")) * 1000)
+    return int((booted_s + stat.start_ticks / ticks_per_second()) * 1000)
 
 
 def parent_of(pid: int) -> int:
     """Return a process's parent, or 0 if the process has ended."""
-    fields = _stat_fields(pid)
-    return int(fields[1]) if len(fields) > 1 else 0
-
-
-def _stat_fields(pid: int) -> list[str]:
-    return proc.read(f"/proc/{pid}/stat").rpartition(")")[2].split()
+    stat = read_process_stat(pid)
+    return stat.parent_pid if stat else 0
 
 
 def read_only_files(pid: int) -> Iterator[str]:

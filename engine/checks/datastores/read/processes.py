@@ -3,7 +3,6 @@
 import ipaddress
 import os
 import re
-import sys
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
@@ -12,6 +11,8 @@ import msgspec
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.settings import StoreType
+from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.tcp import TcpState, decode_address
 
 MAX_PROCESSES = 512
 """Maximum number of processes examined for one service."""
@@ -19,6 +20,8 @@ MAX_DESCRIPTORS = 4_096
 """Maximum number of open files examined for one process."""
 MAX_PROC_BYTES = 4 << 20
 """Maximum size read from a file in ``/proc``: about 28,000 lines of a socket table."""
+MAX_TCP_ROWS = 28_000
+"""Maximum number of rows read from each TCP table."""
 MAX_WRAPPERS = 3
 """How deep a server may be below the service's main process, as in init, shell, mysqld_safe, mysqld."""
 MAX_LINKS = 16
@@ -33,7 +36,6 @@ _PROGRAMS = {
     "keydb-server": StoreType.REDIS,
 }
 _LOCAL_ADDRESS = re.compile(r"-- ([\d.]+)\n\s+/32 host LOCAL")
-_LISTENING = "0A"
 _ACCEPTS_CONNECTIONS = "00010000"
 
 
@@ -139,24 +141,14 @@ def is_on_attached_network(address: str) -> bool:
     )
 
 
-def decode_address(digits: str) -> str:
-    """Decode an address from ``/proc/net``, which prints 32-bit words in the CPU's byte order."""
-    words = (int(digits[at : at + 8], 16) for at in range(0, len(digits), 8))
-    return str(ipaddress.ip_address(b"".join(it.to_bytes(4, sys.byteorder) for it in words)))
-
-
 def tcp_listeners(server: ServerProcess) -> list[tuple[str, int]]:
     """Return the addresses at which a server listens, as seen in its own network namespace."""
     inodes = socket_inodes(server.pid)
-    found: list[tuple[str, int]] = []
-    for table in ("net/tcp", "net/tcp6"):
-        for fields in map(str.split, proc_text(server.pid, table).splitlines()[1:]):
-            if len(fields) > 9 and fields[3] == _LISTENING:
-                # Without access to the process's files, the socket's owner is the best evidence.
-                is_own = int(fields[9]) in inodes if inodes else int(fields[7]) == server.uid
-                host, _, port = fields[1].partition(":")
-                found += [(decode_address(host), int(port, 16))] * is_own
-    return found
+    listeners = read_tcp_sockets(server.pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
+    # Without access to the process's files, the socket's owner is the best evidence.
+    return [
+        it.local for it in listeners if (it.inode in inodes if inodes else it.uid == server.uid)
+    ]
 
 
 def unix_listeners(server: ServerProcess) -> list[str]:

@@ -8,6 +8,7 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.queues import as_busy, stalled_worker
 from engine.checks.datastores.read.processes import proc_text, process_tree
 from engine.checks.model import CheckFinding
+from engine.core.procfs.read import read_process_stat
 
 SPAN_MS = 20_000
 """The time over which a worker's activity is averaged."""
@@ -59,10 +60,9 @@ def _is_busy(first: _Sample, last: _Sample) -> bool:
 def _totals(service: ServiceTarget) -> dict[int, tuple[int, int]]:
     found = {}
     for pid in (it for main in service.pids for it in process_tree(main)):
-        # The four fields are the user and system time of the process and of its ended children.
-        ticks = proc_text(pid, "stat").rpartition(")")[2].split()[11:15]
+        stat = read_process_stat(pid)
         counters = (it.split() for it in proc_text(pid, "io").splitlines())
         moved = sum(int(it[1]) for it in counters if it[0] in ("rchar:", "wchar:"))
-        if ticks:
-            found[pid] = (sum(map(int, ticks)), moved)
+        if stat:
+            found[pid] = (stat.cpu_ticks + stat.children_cpu_ticks, moved)
     return found

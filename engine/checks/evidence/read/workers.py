@@ -6,32 +6,29 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import (
     MAX_DESCRIPTORS,
-    decode_address,
+    MAX_TCP_ROWS,
     local_addresses,
     network_of,
     proc_text,
     process_tree,
     socket_inodes,
 )
-from engine.checks.datastores.read.socket_tables import plain_address, unix_peers
+from engine.checks.datastores.read.socket_tables import unix_peers
 from engine.checks.evidence.model import Peer, ProcessState, SocketGroup
 from engine.checks.host.read import proc
+from engine.core.procfs.read import read_process_stat, read_tcp_sockets
+from engine.core.procfs.stat import ProcessStat
+from engine.core.procfs.tcp import TcpSocket, TcpState
 
 MAX_PROCESSES = 64
 MAX_THREADS = 128
 MAX_PEERS = 16
 MAX_SOCKET_GROUPS = 8
 _STATES = {"R": "running", "S": "sleeping", "D": "blocked", "Z": "zombie", "T": "stopped"}
-_ESTABLISHED, _CONNECTING, _LISTENING = "01", "02", "0A"
-_TCP_STATES = {
-    "01": "ESTABLISHED", "02": "SYN_SENT", "03": "SYN_RECV", "04": "FIN_WAIT1", "05": "FIN_WAIT2",
-    "07": "CLOSE", "08": "CLOSE_WAIT", "09": "LAST_ACK", "0A": "LISTEN", "0B": "CLOSING",
-}  # fmt: skip
 _DESCRIPTOR_TYPES = (
     ("socket:", "socket"),
     ("pipe:", "pipe"),
@@ -47,29 +44,13 @@ _ON_DESCRIPTOR, _POLL = {
 }.get(os.uname().machine, (set[str](), set[str]()))
 
 
-class _TcpSocket(NamedTuple):
-    state: str
-    local: str
-    """The address and the port, in the hexadecimal form of ``/proc/net/tcp``."""
-    remote: str
-
-
-def _endpoint(digits: str) -> tuple[str, int]:
-    address, _, port = digits.partition(":")
-    return plain_address(decode_address(address)), int(port, 16)
-
-
 class _Network:
     """The sockets of one network namespace."""
 
     def __init__(self, pid: int) -> None:
-        lines = (
-            it for name in ("tcp", "tcp6") for it in proc_text(pid, f"net/{name}").splitlines()
-        )
-        rows = (it for it in map(str.split, lines) if len(it) > 9 and it[9].isdigit())
-        self.tcp = {int(it[9]): _TcpSocket(it[3], it[1], it[2]) for it in rows}
+        self.tcp = {it.inode: it for it in read_tcp_sockets(pid, max_rows=MAX_TCP_ROWS)}
         self.listeners = {
-            inode: _endpoint(it.local) for inode, it in self.tcp.items() if it.state == _LISTENING
+            inode: it.local for inode, it in self.tcp.items() if it.state is TcpState.LISTEN
         }
         self.ports = {port for _, port in self.listeners.values()}
         self.addresses = local_addresses(pid)
@@ -105,20 +86,17 @@ class WorkerReader:
 
     def processes(self, service: str) -> tuple[ProcessState, ...]:
         """Return the state of each process of ``service`` that still exists."""
-        stats = {pid: proc_text(pid, "stat").rpartition(")") for pid in self.pids[service]}
-        rows = {pid: (it[0].partition("(")[2], it[2].split()) for pid, it in stats.items() if it[0]}
-        parents = {int(fields[1]) for _, fields in rows.values()}
-        return tuple(
-            self._process(pid, name, fields, is_worker=pid not in parents)
-            for pid, (name, fields) in rows.items()
-        )
+        stats = [it for it in map(read_process_stat, self.pids[service]) if it]
+        parents = {it.parent_pid for it in stats}
+        return tuple(self._process(it, is_worker=it.pid not in parents) for it in stats)
 
     def _network(self, pid: int) -> _Network:
         if (key := network_of(pid)) not in self._networks:
             self._networks[key] = _Network(pid)
         return self._networks[key]
 
-    def _process(self, pid: int, name: str, fields: list[str], *, is_worker: bool) -> ProcessState:
+    def _process(self, stat: ProcessStat, *, is_worker: bool) -> ProcessState:
+        pid = stat.pid
         network, numbers = self._network(pid), proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS + 1)
         links = (proc.link(f"/proc/{pid}/fd/{it}") for it in numbers[:MAX_DESCRIPTORS])
         targets = list(filter(None, links))
@@ -130,14 +108,14 @@ class WorkerReader:
         accepted = (network.tcp[it] for it in inodes if it in network.tcp and it not in peers)
         return ProcessState(
             pid=pid,
-            name=self._redact(name),
-            state=_STATES.get(fields[0].upper(), fields[0]),
+            name=self._redact(stat.name),
+            state=_STATES.get(stat.state.upper(), stat.state),
             is_worker=is_worker,
-            threads=int(fields[17]),
+            threads=stat.threads,
             waits_in=proc_text(pid, "wchan").strip().removeprefix("0"),
             waits_for=tuple(peers[it] for it in awaited if it in peers)[:MAX_PEERS],
             connected_to=tuple(dict.fromkeys(peers.values()))[:MAX_PEERS],
-            clients=sum(it.state == _ESTABLISHED for it in accepted),
+            clients=sum(it.state is TcpState.ESTABLISHED for it in accepted),
             descriptors=tuple(Counter(map(_descriptor_type, targets)).most_common()),
             has_more_descriptors=len(numbers) > MAX_DESCRIPTORS,
             sockets=self._socket_groups(network, inodes, peers),
@@ -153,7 +131,7 @@ class WorkerReader:
                 kind = "Unix" if inode in network.unix else "other (such as UDP or closed TCP)"
                 counts[kind, peers.get(inode), 0] += 1
                 continue
-            state, port = _TCP_STATES.get(tcp.state, tcp.state), int(tcp.local[-4:], 16)
+            state, port = tcp.state.name, tcp.local_port
             if port in network.ports:
                 counts[state, None, port] += 1
             else:
@@ -166,14 +144,14 @@ class WorkerReader:
             owner = self._owners.get(other or 0)
             return Peer("a Unix socket", owner) if owner else None
         tcp = network.tcp.get(inode)
-        if tcp is None or tcp.state not in (_ESTABLISHED, _CONNECTING):
+        if tcp is None or tcp.state not in (TcpState.ESTABLISHED, TcpState.SYN_SENT):
             return None
-        if _endpoint(tcp.local)[1] in network.ports:
+        if tcp.local_port in network.ports:
             return None
         return self._server(network, tcp)
 
-    def _server(self, network: _Network, tcp: _TcpSocket) -> Peer:
-        host, port = _endpoint(tcp.remote)
+    def _server(self, network: _Network, tcp: TcpSocket) -> Peer:
+        host, port = tcp.remote
         if ipaddress.ip_address(host).is_loopback or host in network.addresses:
             candidates = [network]
         else:

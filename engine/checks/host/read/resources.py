@@ -14,6 +14,8 @@ from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_find
 from engine.checks.host.read import cgroups, proc
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus, HostUsage
+from engine.core.procfs.read import read_cpu_times
+from engine.core.procfs.stat import CpuTimes
 
 ONCE_SAMPLE_S = 1.0
 """The time between the two readings from which a single run computes rates."""
@@ -88,9 +90,10 @@ class ResourceCollector(Collector):
         return busy, replace(used, programs=self._programs)
 
     def _read_load(self) -> LoadReading:
-        ticks = [int(it) for it in proc.read("/proc/stat").partition("\n")[0].split()[1:9]]
-        total, stolen = self._rates.of("ticks", sum(ticks)), self._rates.of("steal", sum(ticks[7:]))
-        idle = self._rates.of("idle", sum(ticks[3:5]))  # It includes the time waiting for I/O.
+        times = read_cpu_times() or CpuTimes()
+        total = self._rates.of("ticks", times.total_ticks)
+        stolen = self._rates.of("steal", times.steal_ticks)
+        idle = self._rates.of("idle", times.idle_ticks)
         self._cpu_percent = round(100 - 100 * idle / total) if total else None
         averages = os.getloadavg()
         cpu_pressure = proc.read("/proc/pressure/cpu")

@@ -10,6 +10,7 @@ from engine.checks.host.load import ServiceLoad
 from engine.checks.host.processes import ProgramUsage, by_program
 from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import read_cpu_quota
+from engine.core.procfs.read import read_process_stat, read_process_state, ticks_per_second
 
 MAX_THREADS = 64
 """Maximum number of threads whose waiting time is read in one process."""
@@ -17,7 +18,7 @@ MIN_AGE_S = 60
 """A younger process is still starting, and would use any amount of CPU."""
 MAX_GAP_S = 30.0
 """An older reading says nothing about the present."""
-_TICKS = os.sysconf("SC_CLK_TCK")
+_TICKS = ticks_per_second()
 _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
@@ -55,17 +56,18 @@ def read_programs(services: Sequence[ServiceTarget], rates: Rates) -> tuple[Prog
     owners = {str(pid): it.name for it in services for pid in proc.processes_of(it)}
     found: list[ProgramUsage] = []
     for pid in proc.entries("/proc", proc.MAX_PROCESSES):
-        name, fields = _stat(pid)
-        if not fields:
+        stat = read_process_stat(pid)
+        if stat is None:
             continue
         io, pages = proc.counters(f"/proc/{pid}/io"), proc.read(f"/proc/{pid}/statm").split()
-        key, moved = f"{pid} {fields[19]}", io.get("read_bytes", 0) + io.get("write_bytes", 0)
+        key = f"{pid} {stat.start_ticks}"
+        moved = io.get("read_bytes", 0) + io.get("write_bytes", 0)
         found.append(
             ProgramUsage(
-                name=_program_name(pid, name, is_service=pid in owners),
+                name=_program_name(pid, stat.name, is_service=pid in owners),
                 pid=int(pid),
                 service=owners.get(pid, ""),
-                cpu_cores=rates.of(f"cpu {key}", int(fields[11]) + int(fields[12])) / _TICKS,
+                cpu_cores=rates.of(f"cpu {key}", stat.cpu_ticks) / _TICKS,
                 memory_bytes=(int(pages[1]) - int(pages[2])) * _PAGE_BYTES if pages else 0,
                 io_bytes_per_s=round(rates.of(f"io {key}", moved)),
             )
@@ -82,10 +84,10 @@ def read_service_load(
     uptime_s = time.clock_gettime(time.CLOCK_BOOTTIME)
     is_settled = threads and not service.is_job
     for main in service.pids if is_settled else ():
-        fields = _stat(str(main))[1]
-        is_settled &= bool(fields) and uptime_s - int(fields[19]) / _TICKS >= MIN_AGE_S
+        stat = read_process_stat(main)
+        is_settled &= stat is not None and uptime_s - stat.start_ticks / _TICKS >= MIN_AGE_S
     for pid in proc.processes_of(service) if is_settled else ():
-        waits_for_disk |= _stat(str(pid))[1][:1] == ["D"]
+        waits_for_disk |= read_process_state(pid) == "D"
         for thread in proc.entries(f"/proc/{pid}/task", MAX_THREADS):
             if len(times := proc.read(f"/proc/{pid}/task/{thread}/schedstat").split()) > 1:
                 running += rates.of(f"run {thread}", int(times[0])) / 1e9
@@ -106,9 +108,3 @@ def read_service_load(
         throttled=throttled,
         quota_cores=quota,
     )
-
-
-def _stat(pid: str) -> tuple[str, list[str]]:
-    """Return a process's name and the fields after it in ``/proc/PID/stat``."""
-    head, _, tail = proc.read(f"/proc/{pid}/stat").rpartition(") ")
-    return head.partition("(")[2], tail.split()

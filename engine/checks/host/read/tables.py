@@ -13,6 +13,7 @@ from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import own_cgroups
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
 from engine.checks.model import CollectorStatus
+from engine.core.procfs.read import read_tcp_lines
 
 MAX_COUNTED_FILES = 70_000
 MAX_SOCKET_ROWS = 100_000
@@ -101,7 +102,8 @@ def _ports(pid: str, service: str) -> Iterator[TableUsage]:
         or sum(map(int, counts.groups())) < tables.WARNING_SHARE * len(ports)
     ):
         return
-    destination, used = busiest_destination(islice(_socket_rows(pid), MAX_SOCKET_ROWS), ports)
+    rows = islice(read_tcp_lines(pid), MAX_SOCKET_ROWS)
+    destination, used = busiest_destination(rows, ports)
     inside = f"nsenter -t {pid} -n " if service else ""
     yield TableUsage(
         check=tables.KERNEL_TABLE.id,
@@ -112,12 +114,6 @@ def _ports(pid: str, service: str) -> Iterator[TableUsage]:
         command=f"{inside}ss -s",
         service=service,
     )
-
-
-def _socket_rows(pid: str) -> Iterator[str]:
-    for table in ("tcp", "tcp6"):
-        with suppress(OSError), open(f"/proc/{pid}/net/{table}") as rows:  # noqa: PTH123
-            yield from rows
 
 
 def _tasks(context: CheckContext) -> Iterator[TableUsage]:

@@ -1,18 +1,16 @@
 """Reads a server's certificates with a TLS handshake, and finds the TLS ports of local services."""
 
-import ipaddress
 import socket
 import ssl
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import (
+    MAX_TCP_ROWS,
     find_server,
     network_of,
-    proc_text,
     process_tree,
     socket_inodes,
 )
@@ -27,13 +25,15 @@ from engine.checks.synthetic.certificates import (
 from engine.checks.synthetic.read.http import client_context
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
+from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
 
 TIMEOUT_S = 3.0
 MAX_CHAIN = 16
 MAX_CA_FILE_BYTES = 1 << 20
 MAX_LISTENING_PROCESSES = 16
 """How many of a service's processes are searched for listening sockets. Workers inherit theirs."""
-_LISTENING = "0A"
+_LOOPBACK_OF_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- compared, not bound
 
 
 def read_chain(endpoint: TlsEndpoint, now_ms: int) -> tuple[tuple[Certificate, ...], str]:
@@ -158,15 +158,10 @@ def _is_hidden(pid: int) -> bool:
 def _listening_sockets(pid: int) -> dict[int, tuple[str, int]]:
     """Return, by inode, the address of each listening TLS port in a process's network namespace."""
     found: dict[int, tuple[str, int]] = {}
-    for table, loopback in (("net/tcp", "127.0.0.1"), ("net/tcp6", "::1")):
-        for fields in map(str.split, proc_text(pid, table).splitlines()[1:]):
-            if len(fields) > 9 and fields[3] == _LISTENING:
-                digits, _, port = fields[1].partition(":")
-                words = (int(digits[at : at + 8], 16) for at in range(0, len(digits), 8))
-                host = ipaddress.ip_address(b"".join(it.to_bytes(4, sys.byteorder) for it in words))
-                if is_tls_port(int(port, 16)):
-                    address = loopback if host.is_unspecified else str(host)
-                    found[int(fields[9])] = (address, int(port, 16))
+    for listener in read_tcp_sockets(pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS):
+        if is_tls_port(listener.local_port):
+            host, port = listener.local
+            found[listener.inode] = (_LOOPBACK_OF_WILDCARD.get(host, host), port)
     return found
 
 

@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.traffic.upstreams import Listener
+from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
 
 WEB_SERVERS = frozenset(
     {"nginx", "openresty", "apache2", "httpd", "haproxy", "traefik", "caddy", "envoy"}
@@ -21,7 +23,6 @@ MAX_DESCRIPTORS = 256
 MAX_TABLE_LINES = 4_096
 
 _LOCAL_ADDRESS = re.compile(r"(\d+\.\d+\.\d+\.\d+)\n\s+/32 host LOCAL")
-_TCP_LISTEN = "0A"
 
 
 class WrittenFile(NamedTuple):
@@ -108,7 +109,10 @@ def read_listeners(service: ServiceTarget) -> list[Listener]:
                 for _, target in _descriptors(it)
                 if target.startswith("socket:[")
             }
-            tcp = [row for name in ("tcp", "tcp6") for row in _table(pid, name) if len(row) > 9]
+            listeners = read_tcp_sockets(
+                pid, states={TcpState.LISTEN}, max_rows=MAX_TABLE_LINES, strict=True
+            )
+            ports = frozenset(it.local_port for it in listeners if str(it.inode) in inodes)
             routes = Path(f"/proc/{pid}/net/fib_trie").read_text()
             found.append(
                 Listener(
@@ -116,23 +120,19 @@ def read_listeners(service: ServiceTarget) -> list[Listener]:
                     replica,
                     str(Path(f"/proc/{pid}/ns/net").readlink()),
                     frozenset(_LOCAL_ADDRESS.findall(routes)),
+                    ports,
                     frozenset(
-                        int(row[1].rpartition(":")[2], 16)
-                        for row in tcp
-                        if row[3] == _TCP_LISTEN and row[9] in inodes
-                    ),
-                    frozenset(
-                        row[7] for row in _table(pid, "unix") if len(row) > 7 and row[6] in inodes
+                        row[7] for row in _unix_table(pid) if len(row) > 7 and row[6] in inodes
                     ),
                 )
             )
     return found
 
 
-def _table(pid: int, name: str) -> list[list[str]]:
-    """Return the first rows of a socket table. The kernel lists listening TCP sockets first."""
+def _unix_table(pid: int) -> list[list[str]]:
+    """Return the first rows of the table of Unix sockets."""
     try:
-        with Path(f"/proc/{pid}/net/{name}").open(errors="replace") as table:
+        with Path(f"/proc/{pid}/net/unix").open(errors="replace") as table:
             return [line.split() for line in islice(table, 1, MAX_TABLE_LINES)]
     except FileNotFoundError:
         return []

@@ -3,7 +3,6 @@
 import os
 import time
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -12,6 +11,8 @@ from urllib.parse import urlsplit
 import msgspec
 
 from engine.core.io.command_output import parse_json_output
+from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
 from engine.remediation.orchestrators.discovered import DiscoveryResult, pluralize
 from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
 from engine.remediation.orchestrators.discovery_tools import (
@@ -34,9 +35,9 @@ MAX_SOCKETS = 10_000
 """Maximum rows to read from a socket table. The kernel lists listening TCP sockets first."""
 OPENS_PORT_MS = 60_000
 """A younger container may be a database that has yet to open its port."""
-_TCP_LISTEN, _UNIX_LISTEN = "0A", "00010000"
-_DOCKER_DNS = "0B00007F:"
-"""127.0.0.11, where Docker itself listens in each container."""
+_UNIX_LISTEN = "00010000"
+_DOCKER_DNS = "127.0.0.11"
+"""The address at which Docker itself listens in each container."""
 DOCKER = DiscoveryTool(
     "docker",
     "docker",
@@ -131,17 +132,18 @@ def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
 def _listens(pid: int) -> bool | None:
     """Check for a listening socket in the network namespace of ``pid``; None if that cannot be read."""
     try:
-        tcp, unix = _sockets(pid, "tcp"), _sockets(pid, "unix")
+        tcp = list(
+            read_tcp_sockets(pid, states={TcpState.LISTEN}, max_rows=MAX_SOCKETS, strict=True)
+        )
+        unix = _unix_sockets(pid)
     except OSError:
         return None
-    with suppress(OSError):  # The kernel may lack IPv6.
-        tcp += _sockets(pid, "tcp6")
-    by_tcp = any(it[3] == _TCP_LISTEN and not it[1].startswith(_DOCKER_DNS) for it in tcp)
+    by_tcp = any(it.local.host != _DOCKER_DNS for it in tcp)
     return by_tcp or any(it[3] == _UNIX_LISTEN for it in unix)
 
 
-def _sockets(pid: int, table: str) -> list[list[str]]:
-    with Path(f"/proc/{pid}/net/{table}").open(errors="replace") as file:
+def _unix_sockets(pid: int) -> list[list[str]]:
+    with Path(f"/proc/{pid}/net/unix").open(errors="replace") as file:
         rows = (line.split() for line in islice(file, MAX_SOCKETS))
         return [it for it in rows if len(it) > 3]
 

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 
 from engine.core.lifecycle import ActionHold
-from engine.core.process.halted import PROC, is_halted
+from engine.core.process.halted import is_halted
+from engine.core.procfs.read import PROC
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.discovered import UNREACHABLE

@@ -13,11 +13,12 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.procfs.read import read_all_process_stats, read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
 from engine.remediation.orchestrators.action_context import PastInstance
 from engine.remediation.orchestrators.user_commands import process_start_time
 
-LISTENS = "0A"
-"""The state of a listening socket in ``/proc/net/tcp``."""
+LISTENS = TcpState.LISTEN
 KILL_GRACE_S = 3.0
 POLL_INTERVAL_S = 0.05
 
@@ -105,38 +106,21 @@ def _describe_leftovers(members: Sequence[int]) -> str:
 
 def _processes(groups: Container[int]) -> list[LocalProcess]:
     """Return the live leaders and members of the process ``groups``, without zombies."""
-    found = []
-    for entry in Path("/proc").iterdir():
-        if not entry.name.isdigit():
-            continue
-        try:
-            state, _, group = _text(entry / "stat").rpartition(")")[2].split()[:3]
-        except (OSError, ValueError):
-            continue
-        pid = int(entry.name)
-        if state not in {"Z", "X"} and (int(group) in groups or pid in groups):
-            found.append(LocalProcess(pid, int(group), process_start_time(pid)[1]))
-    return found
-
-
-def _text(path: Path) -> str:
-    """Read a ``/proc`` file, tolerating process names that are not valid UTF-8."""
-    return path.read_text(errors="replace")
+    return [
+        LocalProcess(it.pid, it.process_group, process_start_time(it.pid)[1])
+        for it in read_all_process_stats()
+        if not it.has_exited and (it.process_group in groups or it.pid in groups)
+    ]
 
 
 def _ports_of(pid: int) -> list[int]:
     """Return the TCP ports on which a process listens, as far as they are visible."""
     try:
         links = {_target_of(it) for it in Path(f"/proc/{pid}/fd").iterdir()}
-        tables = [Path(f"/proc/{pid}/net/{it}").read_text() for it in ("tcp", "tcp6")]
     except OSError:
         return []
-    rows = [line.split() for table in tables for line in table.splitlines()[1:]]
-    return [
-        int(row[1].rpartition(":")[2], 16)
-        for row in rows
-        if row[3] == LISTENS and f"socket:[{row[9]}]" in links
-    ]
+    listeners = read_tcp_sockets(pid, states={LISTENS})
+    return [it.local_port for it in listeners if f"socket:[{it.inode}]" in links]
 
 
 def _target_of(descriptor: Path) -> str:
