@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.io.standard_keys import with_standard_keys
 
 Emit = Callable[[object], None]
 STATE_HZ = 1
@@ -89,7 +90,7 @@ def _follow_stream(data_dir: Path, emit: Emit) -> None:
 
     def forward(event: LinkEvent) -> None:
         if isinstance(event, StateReceived):
-            emit({"state": event.snapshot.state})
+            emit({"state": with_standard_keys(event.snapshot.state)})
         elif isinstance(event, ReconnectPending):
             emit({"disconnected": event.reason})
         elif isinstance(event, EventsReceived):

@@ -22,6 +22,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
+from engine.core.io.standard_keys import with_standard_keys
 from engine.core.types import FaultKind
 from engine.stream import local_instances
 from engine.stream.briefs import SEVERITY_NAMES
@@ -281,7 +282,7 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
     wanted = PastIncidentFilter(tuple(args.words), args.service, args.kind, args.since)
     found = [row for row in rows if wanted.fits(row) and (args.all or row.status not in _NOISE)]
     if args.json is not None:
-        _write(args.json, msgspec.json.format(msgspec.json.encode(found)).decode() + "\n")
+        _write(args.json, _as_json(found))
     if args.csv is not None:
         _write(args.csv, _as_csv(found))
     if args.json is None and args.csv is None:
@@ -314,6 +315,10 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
         "  ".join(f"{plain(it):<{size}}" for it, size in zip(row, sizes, strict=True)).rstrip()
         for row in cells
     ]
+
+
+def _as_json(value: object) -> str:
+    return msgspec.json.format(msgspec.json.encode(with_standard_keys(value))).decode() + "\n"
 
 
 def _as_csv(rows: Sequence[PastIncident]) -> str:
@@ -359,7 +364,7 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
         print(snapshots_as_text(told.snapshots, zone))
         return
     if args.action == "show" and args.json:
-        print(msgspec.json.format(msgspec.json.encode(told)).decode())
+        print(_as_json(told), end="")
         return
     if args.action == "show":
         width = terminal_width(WIDTH)
@@ -377,7 +382,7 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
             raise CommandError(
                 "--template works with Markdown and HTML, not with JSON", exit_code=2
             )
-        text = msgspec.json.format(msgspec.json.encode(told)).decode() + "\n"
+        text = _as_json(told)
     else:
         own = _template(args.template)
         try:

@@ -1,7 +1,7 @@
 """Summaries of past incidents for lists, and the filter for searching them. No I/O."""
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import ClassVar, Protocol
 
 import msgspec
 
@@ -19,6 +19,8 @@ NOTHING_YET = "no fix so far"
 
 class PastIncident(StreamRow, frozen=True):
     """Summary of one incident in a ledger. The incident may still be open."""
+
+    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
 
     key: str
     title: str

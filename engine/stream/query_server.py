@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 import msgspec
 import structlog
 
+from engine.core.io.standard_keys import with_standard_keys
 from engine.core.net.access import AccessScope
 from engine.stream.client import ConnectedClient
 from engine.stream.pace import TokenBucket
@@ -105,9 +106,10 @@ class QueryServer:
             )
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
-                result = msgspec.json.encode(await answer_query(self._source, query))
+                answer = await answer_query(self._source, query)
         except TimeoutError:
             raise QueryFailed(f"the query took more than {QUERY_TIMEOUT_S:.0f} s") from None
+        result = msgspec.json.encode(with_standard_keys(answer))
         if len(result) > MAX_ANSWER_BYTES:
             raise QueryFailed(
                 f"the answer has {len(result)} bytes; the limit is {MAX_ANSWER_BYTES}; ask for less"

@@ -15,9 +15,11 @@ docs/reference/stream.md is the specification for writing a client in another la
 from enum import StrEnum
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.io.bounded_json import gc_paused
+from engine.core.io.standard_keys import with_standard_keys
 from engine.core.types import TraceEvent
 from engine.stream.state import (
     AgentRow,
@@ -334,6 +336,13 @@ _from_client = msgspec.json.Decoder(ClientMessage)
 
 def encode_message(message: ServerMessage | ClientMessage) -> bytes:
     """Encode a message as JSON. All numbers in it must be finite."""
+    # Only service rows have standard keys. Converting the whole state would slow down every frame.
+    if isinstance(message, StateSnapshot):
+        services = with_standard_keys(message.state.services)
+        message = replace(message, state=replace(message.state, services=services))
+    elif isinstance(message, Delta) and message.changes.services:
+        services = with_standard_keys(message.changes.services)
+        message = replace(message, changes=replace(message.changes, services=services))
     return _encoder.encode(message)
 
 

@@ -592,7 +592,8 @@ def as_json(report: BacktestReport) -> str:
     incidents = [
         {
             "noticed": it.noticed,
-            "told": [telling._asdict() for telling in it.told],
+            "told": (alerts := [alert._asdict() for alert in it.told]),
+            "alerts": alerts,
             "warned": [alert._asdict() for alert in it.warned],
             "done": it.done,
             "ahead_s": it.ahead_s,

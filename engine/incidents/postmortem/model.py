@@ -4,6 +4,8 @@ Times are Unix milliseconds and durations are milliseconds. A null value means u
 for human readers.
 """
 
+from typing import ClassVar
+
 import msgspec
 
 from engine.checks.evidence.model import SavedSnapshot
@@ -71,6 +73,8 @@ class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):
 
 class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):
     """One suspected cause."""
+
+    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
 
     text: str
     service: str

@@ -1,5 +1,7 @@
 """Data types of an incident summary. Times are Unix milliseconds, or 0 if unknown."""
 
+from typing import ClassVar
+
 import msgspec
 
 from engine.consensus.state_machine.cause_status import CauseStatus
@@ -42,6 +44,8 @@ class UserImpact(SummaryStruct, frozen=True):
 
 class SuspectedCause(SummaryStruct, frozen=True):
     """A suspected root cause and its evidence."""
+
+    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
 
     service: str
     kind: FaultKind
@@ -162,6 +166,8 @@ class PagingEvent(SummaryStruct, frozen=True):
 
 class IncidentSummary(SummaryStruct, frozen=True):
     """Everything known about one incident: impact, suspected causes, actions and status."""
+
+    STANDARD_KEYS: ClassVar = {"felt": "user_impact", "deeds": "actions"}
 
     incident: str
     status: str

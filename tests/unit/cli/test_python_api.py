@@ -31,7 +31,7 @@ from engine.remediation.orchestrators import user_commands
 from engine.remediation.orchestrators.command.binding import CommandBinding
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.stream.hub import Hub
-from engine.stream.state import ScreenState, TimelineEntry
+from engine.stream.state import Health, ScreenState, ServiceRow, TimelineEntry
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
 from tests.fleet.stored import unpacked
 from tests.until import until
@@ -194,6 +194,21 @@ async def test_the_follow_example_ends_when_an_incident_closes(program: Path) ->
             await asyncio.wait([example], timeout=0.1)
 
     assert example.result().stdout == "shop/checkout#1 closed all is well\n"
+
+
+async def test_a_service_in_the_state_has_its_orchestrator_under_both_keys(tmp_path: Path) -> None:
+    paths = DataPaths(tmp_path / "data")
+    service = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, mended_by="systemd")
+    async with hub_for(paths).serving() as hub:
+        hub.publish(ScreenState(at_ms=2_000, services={"db": service}))
+        paths.stream_address.write_text(hub.address)
+        with closing(api.follow_stream(paths.root)) as events:
+            states = (it.state for it in events if isinstance(it, api.StateUpdate))
+            state = await asyncio.to_thread(next, (it for it in states if it["services"]))
+
+    assert (
+        state["services"]["db"]["managed_by"] == state["services"]["db"]["mended_by"] == "systemd"
+    )
 
 
 async def test_the_stream_reconnects_and_closing_it_ends_the_connection(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from engine.core.net.access import AccessScope, Grant, sign
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.hub import Hub
 from engine.stream.link import ConnectionTarget, StreamSubscription, connected
+from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import (
     ChecksQuery,
     Diagnostics,
@@ -183,6 +184,25 @@ async def test_the_engine_rejects_unknown_queries_and_too_many():
         assert "invalid query" in await error_of(b'{"query":"drop"}')
         slow = [b'{"query":"history"}'] * (MAX_PENDING_QUERIES + 1)
         assert "too many queries" in await error_of(*slow)
+
+
+class OneIncident(Answers):
+    async def history(self, query):
+        return IncidentHistory((PastIncident("shop/db#1", "", "open", 1, told="disk-full"),))
+
+
+async def test_past_incidents_have_the_cause_id_under_both_keys():
+    async with (
+        _linked(OneIncident()) as (hub, _),
+        connected(ConnectionTarget(hub.address, TOKEN), JSON) as connection,
+    ):
+        for message in (StartStream(), QueryRequest(1, msgspec.Raw(b'{"query":"history"}'))):
+            await connection.send(encode_message(message), text=True)
+        while not isinstance(answer := decode_from_server(await connection.recv()), QueryAnswer):
+            pass
+
+    (row,) = msgspec.json.decode(answer.result)["incidents"]
+    assert row["cause_id"] == row["told"] == "disk-full"
 
 
 class DiagnosticAnswers(Answers):

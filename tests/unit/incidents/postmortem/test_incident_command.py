@@ -122,3 +122,24 @@ def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
     (copy / "ledger.sqlite").rename(run / "engine" / "ledger.sqlite")
     assert incident("list", "--run-dir", run) == 0
     assert "  open  " in capsys.readouterr().out
+
+
+def test_a_json_list_has_the_cause_id(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert incident("list", "--run-dir", run, "--json", "-") == 0
+
+    rows = json.loads(capsys.readouterr().out)
+    assert [it["cause_id"] for it in rows] == [it["told"] for it in rows] != []
+
+
+@pytest.mark.parametrize("command", [("show", 1, "--json"), ("export", 1, "--format", "json")])
+def test_a_json_postmortem_has_standard_keys_beside_the_former_ones(
+    run: Path, capsys: pytest.CaptureFixture[str], command: tuple[object, ...]
+) -> None:
+    assert incident(*command, "--run-dir", run) == 0
+
+    postmortem = json.loads(capsys.readouterr().out)
+    summary = postmortem["account"]
+    assert summary["user_impact"] == summary["felt"]
+    assert summary["actions"] == summary["deeds"] != []
+    for suspect in (postmortem["cause"]["suspect"], summary["suspects"][0]):
+        assert suspect["cause_id"] == suspect["told"]
