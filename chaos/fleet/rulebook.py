@@ -7,7 +7,7 @@ see whether that helped.
 
 from collections.abc import Iterator, Sequence
 
-from engine.agents.fixes.repair_planning import SHED_S
+from engine.agents.fixes.processes import SHED_S
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.types import (

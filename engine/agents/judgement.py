@@ -23,10 +23,16 @@ class PlanJudgement(msgspec.Struct, frozen=True):
     verdict: AssessmentVerdict
     score_permille: int
     evidence: tuple[HypothesisEvidence, ...] = ()
+    reason: str = ""
+    """Why the agent votes so, in a fixed phrase without text from the monitored system."""
 
 
 def reject_plan(
-    plan: RemediationPlan, score_permille: int = 0, service: ServiceName | None = None
+    plan: RemediationPlan,
+    score_permille: int = 0,
+    service: ServiceName | None = None,
+    *,
+    reason: str = "",
 ) -> PlanJudgement:
     """Return a vote against ``plan``, with evidence that the fault it claims was not seen.
 
@@ -34,8 +40,23 @@ def reject_plan(
     """
     signal = SignalId(service or plan.hypothesis.service, claimed_signal(plan))
     return PlanJudgement(
-        AssessmentVerdict.REJECT, score_permille, (HypothesisEvidence(signal, -5_000),)
+        AssessmentVerdict.REJECT,
+        score_permille,
+        (HypothesisEvidence(signal, -5_000),),
+        reason=reason,
     )
+
+
+def vote_by_readings(
+    verdict: AssessmentVerdict,
+    plan: RemediationPlan,
+    requirement: str,
+    service: ServiceName | None = None,
+) -> PlanJudgement:
+    """Return a rejection or an abstention, because the readings do not show ``requirement``."""
+    if verdict is AssessmentVerdict.REJECT:
+        return reject_plan(plan, service=service, reason=f"its readings do not show {requirement}")
+    return PlanJudgement(verdict, 0, reason=f"its readings do not yet show {requirement}")
 
 
 def claimed_signal(plan: RemediationPlan) -> SignalKind:
@@ -61,9 +82,19 @@ def reject_if_operator_needed(
     line = line_needing_operator(window, service, now_ms)
     if line is not None:
         said = HypothesisEvidence(SignalId(service, SignalKind.LOGS), -4_000, line.template)
-        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            0,
+            (said,),
+            reason="the service logs a cause that only a person can fix",
+        )
     complaint = finding_needing_operator(window, service, now_ms)
     if complaint is not None:
         said = HypothesisEvidence(SignalId(service, SignalKind.EVENTS), -4_000, complaint.in_words)
-        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            0,
+            (said,),
+            reason="the orchestrator reports a problem that only a person can fix",
+        )
     return None

@@ -6,7 +6,7 @@ contradictory one would be proof of misbehaviour. The agent process stores them 
 (``StatementLog``).
 
 This module decides which agent submits an operation and when, and that it does so only once. The
-content comes from ``opening``, ``diagnosis``, ``conclusive``, ``proposals`` and ``verification``.
+content comes from one package for each stage: ``detect``, ``diagnose``, ``fixes``, ``vote`` and ``verify``.
 """
 
 from collections.abc import Iterator
@@ -28,24 +28,12 @@ from engine.agents.detect.severity import (
     severity_of,
 )
 from engine.agents.detect.sources import cited_by, sources_of
-from engine.agents.diagnose.change_diagnosis import (
-    MAX_HOLD_MS,
-    awaits_change_log,
-    is_blocked_by_change,
-    suspected_change,
-    with_blamed_change,
-)
-from engine.agents.diagnose.conclusive import (
-    CONCLUSIVE_PERMILLE,
-    awaits_lock_finding,
-    is_conclusive,
-)
-from engine.agents.diagnose.finding_diagnosis import with_direct_cause
+from engine.agents.diagnose.diagnoser import Diagnoser
+from engine.agents.diagnose.reports import DiagnosisReporter
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.past_attempts import (
     load_shedding_ms,
     recovered_before_action,
-    restarted_services,
 )
 from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
 from engine.agents.records import background_operations
@@ -60,7 +48,6 @@ from engine.agents.verify.impact import ImpactMeter
 from engine.agents.verify.incident_endings import IncidentEndings
 from engine.agents.verify.verification import has_failed
 from engine.agents.vote.assessment import has_valid_expiry
-from engine.changes.verdicts.blame import Standing, Suspicion
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -84,7 +71,6 @@ from engine.core.types import (
     CertificateSigned,
     FactsRecorded,
     IncidentCorroborated,
-    IncidentDiagnosed,
     IncidentKey,
     IncidentOpened,
     IncidentRecovered,
@@ -102,22 +88,11 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
-from engine.diagnosis import service_ranking as diagnosis
-from engine.diagnosis.resource_kinds import known_hypotheses
-from engine.diagnosis.scope import causes_of, initial_services, is_about_findings, suspects
-from engine.diagnosis.similar_incidents import weigh_by_history
-from engine.symptoms.change_suspects import needs_revert_in_repository
+from engine.diagnosis.scope import causes_of, is_about_findings
+from engine.diagnosis.timing import CONCLUSIVE_PERMILLE
 from engine.symptoms.finding_anomalies import bad_requests_since
 from engine.symptoms.probe_evidence import (
-    reported_unhealthy,
     suspects_of,
-    user_impact_since_ms,
-)
-from engine.symptoms.suppression import (
-    is_overdue,
-    is_widespread_failure,
-    restart_block_reason,
-    should_keep_waiting,
 )
 from engine.telemetry.sliding_window import STALE_MS, SlidingWindow
 
@@ -133,8 +108,6 @@ __all__ = [
     "StatementLog",
 ]
 
-OVERDUE_ESCALATES_MS = 5_000
-"""How long an incident still waits for an overdue start while users fail."""
 TRAFFIC_CLEARS_MS = 60_000
 """Extra time for evidence from before a fix to expire, such as a finding from an access log."""
 RECENT_REQUESTS_MS = 5_000
@@ -168,19 +141,21 @@ class AgentPlanner:
         self._signer = signer
         self._council = council
         self._window = window
-        self._lookout = IncidentOpener(agent, role, council, window)
+        self._stopwatch = Stopwatch()
+        self._diagnoser = Diagnoser(council, window, self._stopwatch, agent)
+        self._diagnoses = DiagnosisReporter(council, self._diagnoser, self._once)
+        self._lookout = IncidentOpener(agent, role, council, window, self._diagnoser)
         self._findings = self._lookout.attributor.findings
         self._reporter = FindingReporter(agent, council, window)
         self._judge = ChangeJudge(agent, council, window)
         self._endings = IncidentEndings(council, window, self._findings)
         self._impact = ImpactMeter(council, window)
-        self._stopwatch = Stopwatch()
         self._proposals = ProposalHandler(
             agent,
             council,
             window,
             votes=spoken,
-            findings=self._findings,
+            diagnoser=self._diagnoser,
             stopwatch=self._stopwatch,
             once=self._once,
         )
@@ -213,6 +188,7 @@ class AgentPlanner:
         live = {incident.key for incident in self._council.open_incidents}
         self._stopwatch.keep_only(live)
         self._endings.keep_only(live)
+        self._diagnoses.keep_only(live)
         self._said = {key for key in self._said if key[1] in live or key[1] == epoch}
         known = self._council.incidents  # A claim may not have been ordered yet.
         kept = [it for it in self._seen.items() if it[0] in live or it[0] not in known]
@@ -259,12 +235,21 @@ class AgentPlanner:
             self._stopwatch.begin_anew(incident, now)
             yield from self._judge_recovered(incident, now)
             return
-        if self._comes_back(incident, now) or self._awaits_verdict(incident, now):
+        choice = self._proposals.choose(incident, now)
+        waits = (self._diagnoser.decision_of(incident).wait, choice.wait)
+        if incident.status.is_automatic and any(it and it.pauses_timeouts for it in waits):
             self._stopwatch.begin_anew(incident, now)
+        if choice.wait is not None and self.role is AgentRole.RESOLUTION:
+            yield from self._diagnoses.report_wait(incident, choice.wait, now)
         match incident.status:
             case IncidentStatus.OPEN | IncidentStatus.DIAGNOSED:
-                yield from self._diagnose(incident, now)
-                yield from self._proposals.propose(incident, now)
+                yield from self._diagnoses.diagnose(incident, now)
+                yield from self._proposals.propose(incident, choice.plan, now)
+            case IncidentStatus.HANDED_OVER | IncidentStatus.OBSERVED | IncidentStatus.TAKEN_OVER:
+                yield from self._diagnoses.revise(
+                    incident, now, lambda: bool(self._lookout.signs_of(incident, now))
+                )
+                yield from self._proposals.propose(incident, choice.plan, now)
             case IncidentStatus.PROPOSED | IncidentStatus.AWAITING_APPROVAL:
                 yield from self._proposals.assess_all(incident, now)
                 yield from self._proposals.find_outdated(incident, now)
@@ -277,52 +262,7 @@ class AgentPlanner:
             case _:
                 pass
         yield from self._judge_recovered(incident, now)
-        yield from self._elapse(incident, now)
-
-    def _comes_back(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether no plan is needed yet, because the suspect is starting or readings are due."""
-        diagnosed = incident.last_diagnosis
-        if incident.status is not IncidentStatus.DIAGNOSED or diagnosed is None:
-            return False
-        if self._proposals.guarded_plan(incident, now) is not None:
-            return False
-        if self._proposals.awaits_readings(incident, now):
-            return True
-        if not diagnosed.hypotheses or self._proposals.cause_needs_operator(incident, now):
-            return False
-        suspect = diagnosed.hypotheses[0].service
-        if is_widespread_failure(self._window, suspect, now.unix_ms):
-            return False  # A widespread failure is not a startup that will end by itself.
-        if not restart_block_reason(self._window, suspect, now.unix_ms):
-            return False
-        if needs_revert_in_repository(self._window, suspect):
-            return False
-        since_ms = self._stopwatch.awaited(incident, now).unix_ms
-        users_fail = user_impact_since_ms(self._window, now.unix_ms) is not None
-        is_late = is_overdue(self._window, suspect, now.unix_ms)
-        if users_fail and is_late and now.unix_ms - since_ms >= OVERDUE_ESCALATES_MS:
-            return False  # The grace period must not delay the page.
-        return should_keep_waiting(self._window, suspect, since_ms, now.unix_ms)
-
-    def _suspected_change(self, incident: IncidentLifecycleState) -> Suspicion | None:
-        cause = self._findings.cause_of(incident)
-        return suspected_change(incident, self._council, self._window, cause)
-
-    def _awaits_verdict(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether the diagnosis should wait for the verdict on a deployment, or on a lock."""
-        open_for_ms = self._stopwatch.open_for_ms(incident, now)
-        if incident.status is not IncidentStatus.OPEN or open_for_ms >= MAX_HOLD_MS:
-            return False
-        affected = initial_services(incident, self._council.manifest)
-        if awaits_lock_finding(self._window, affected, open_for_ms, now.unix_ms):
-            return True
-        if any(it.certificate_fix for it in self._findings.findings_of(incident)):
-            return False  # No verdict changes the fix, and the certificate may expire meanwhile.
-        if (change := self._suspected_change(incident)) is not None:
-            return change.standing is Standing.SUSPECT and not is_blocked_by_change(
-                incident, self._council, self._window, now.unix_ms
-            )
-        return awaits_change_log(incident, self._council, self._window, now.unix_ms)
+        yield from self._elapse(incident, now, needs_operator=choice.needs_operator)
 
     # --- From a claim to a diagnosis --------------------------------------------------------------
 
@@ -414,41 +354,6 @@ class AgentPlanner:
         if expired and self._council.law.fold >= FactsRecorded.SINCE:
             facts = tuple(RecordedFact("check", it.recorded.check) for it in expired[:MAX_ITEMS])
             yield FactsRecorded("check-unavailable", now.unix_ms, incident.key, facts)
-
-    def _diagnose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        if not self._proposals.is_my_turn(incident, AgentRole.DIAGNOSIS, IncidentStep.DIAGNOSE):
-            return
-        if self.agent in incident.attempt.diagnoses or self._awaits_verdict(incident, now):
-            return
-        manifest = self._council.manifest
-        found = diagnosis.rank(
-            self._window,
-            manifest,
-            now.unix_ms,
-            suspects(incident, self._council.open_incidents, manifest),
-            restarted_services(incident),
-        )
-        suspected = weigh_by_history(found.hypotheses, incident, self._council)
-        cause = self._findings.cause_of(incident)
-        suspected = with_direct_cause(suspected, cause)
-        suspected = with_blamed_change(suspected, self._suspected_change(incident))
-        since = self._stopwatch.watched_since(incident, now)
-        is_confirmed = cause is not None and cause.is_confirmed
-        if not is_confirmed and not is_conclusive(suspected, self._window, since, now):
-            return
-        if (
-            cause is None
-            and not suspected
-            and self._proposals.has_yet_to_look(reported_unhealthy(incident), incident, now)
-        ):
-            return  # Other agents have probed already, and may diagnose once this step times out.
-        if self._once("diagnosed", incident.key, str(incident.attempt.number)):
-            fold = self._council.law.fold
-            hypotheses = known_hypotheses(suspected, fold)
-            ruled_out = known_hypotheses(
-                [it for it in found.ruled_out if cause is None or it.service != cause.service], fold
-            )
-            yield IncidentDiagnosed(incident.key, incident.attempt.number, hypotheses, ruled_out)
 
     # --- From a plan to its certificate -----------------------------------------------------------
 
@@ -586,14 +491,15 @@ class AgentPlanner:
             bad_requests_since(self._window, it.service, since_ms)[0] for it in traffic
         )
 
-    def _elapse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+    def _elapse(
+        self, incident: IncidentLifecycleState, now: Now, *, needs_operator: bool
+    ) -> Iterator[Operation]:
         """Yield ``StepTimedOut`` for each step of handling the incident that has timed out.
 
         Time is measured on this agent's monotonic clock.
         """
         attempt, waited_ms = incident.attempt, self._stopwatch.waited_ms(incident, now)
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
-        is_for_people = self._proposals.is_for_people(incident, now)
         lag_ms = self._window.lag_ms(causes_of(incident)) + load_shedding_ms(attempt)
         if incident.status is IncidentStatus.ACTED and (
             self._endings.has_only_old_evidence(incident, entered_ms, now.unix_ms)
@@ -610,7 +516,7 @@ class AgentPlanner:
         for step, after_ms in adjust_deadlines(
             awaited,
             incident,
-            is_for_people=is_for_people,
+            is_for_people=needs_operator,
             lag_ms=lag_ms,
             is_blind=is_blind,
             is_running=has_slow_step(self._council, incident),

@@ -5,16 +5,11 @@ from typing import Protocol
 
 import msgspec
 
-from engine.agents.diagnose.conclusive import is_restart_premature
-from engine.agents.diagnose.finding_diagnosis import with_direct_cause
-from engine.agents.diagnose.incident_findings import IncidentFindings
+from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
-from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.fixes.choice import FixChoice, choose_fix
 from engine.agents.fixes.manual_actions import missing_readings, safety_objection
-from engine.agents.fixes.past_attempts import (
-    exhausted_actions,
-)
 from engine.agents.fixes.plan_doubts import with_approval_reasons
 from engine.agents.fixes.plan_limits import is_futile
 from engine.agents.fixes.remedy import IncidentView
@@ -28,6 +23,7 @@ from engine.consensus.state_machine import (
     ProposalState,
 )
 from engine.consensus.state_machine.authority import role_of
+from engine.consensus.state_machine.revisions import awaits_revised_plan, is_requested_undo
 from engine.core.types import (
     MAX_TEXT,
     AgentId,
@@ -42,14 +38,9 @@ from engine.core.types import (
     RemediationPlan,
     ServiceName,
 )
-from engine.diagnosis import direct_causes
-from engine.diagnosis.resource_kinds import known_evidence
-from engine.diagnosis.scope import is_about_findings
+from engine.diagnosis.resource_kinds import known_evidence, known_hypotheses
 from engine.symptoms.probe_evidence import (
     has_yet_to_probe,
-)
-from engine.symptoms.suppression import (
-    restart_block_reason,
 )
 from engine.telemetry.probe_schedule import all_checked_ms
 from engine.telemetry.sliding_window import SlidingWindow
@@ -80,7 +71,7 @@ class ProposalHandler:
         window: SlidingWindow,
         *,
         votes: StatementLog,
-        findings: IncidentFindings,
+        diagnoser: Diagnoser,
         stopwatch: Stopwatch,
         once: Callable[..., bool],
     ) -> None:
@@ -92,7 +83,7 @@ class ProposalHandler:
         self._machine = machine
         self._window = window
         self._votes = votes
-        self._findings = findings
+        self._diagnoser = diagnoser
         self._stopwatch = stopwatch
         self._once = once
 
@@ -112,15 +103,29 @@ class ProposalHandler:
         peers = [it.id for it in self._machine.genesis.agents if it.role == self.role]
         return (peers.index(self.agent) - attempt + 1) % len(peers)
 
-    def propose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        """Yield this agent's plan, if it has one and it is this agent's turn."""
-        if not self.is_my_turn(incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE):
+    def choose(self, incident: IncidentLifecycleState, now: Now) -> FixChoice:
+        """Return this agent's next step for an incident that has no plan, and otherwise an empty choice."""
+        is_planning = incident.status in (IncidentStatus.OPEN, IncidentStatus.DIAGNOSED)
+        if not is_planning and not awaits_revised_plan(self._machine, incident):
+            return FixChoice()
+        return choose_fix(self._view(incident, now), self._stopwatch, now)
+
+    def propose(
+        self, incident: IncidentLifecycleState, chosen: RemediationPlan | None, now: Now
+    ) -> Iterator[Operation]:
+        """Yield the ``chosen`` plan, if there is one and it is this agent's turn."""
+        if chosen is None or not self.is_my_turn(
+            incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE
+        ):
+            return
+        if incident.status is IncidentStatus.TAKEN_OVER and not is_requested_undo(
+            self._machine, chosen
+        ):
             return
         ahead = self._peers_ahead(incident.attempt.number)
         if self._stopwatch.waited_ms(incident, now) < ahead * PEER_PROPOSES_AFTER_MS:
             return
-        plan = self.guarded_plan(incident, now) or self._process_plan(incident, now)
-        plan = plan and with_approval_reasons(plan, self._view(incident, now))
+        plan = with_approval_reasons(chosen, self._view(incident, now))
         if plan is None or rests_on_relayed(
             plan, self._machine, self._window, now.unix_ms, incident
         ):
@@ -128,87 +133,15 @@ class ProposalHandler:
         if self._once("proposed", incident.key, str(incident.attempt.number)):
             # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
             not_after_ms = now.unix_ms + plan_ttl_ms(plan, self._machine, incident) * 9 // 10
-            lasting = msgspec.structs.replace(plan, not_after_ms=not_after_ms)
+            (stated,) = known_hypotheses([plan.hypothesis], self._machine.law.fold)
+            lasting = msgspec.structs.replace(plan, hypothesis=stated, not_after_ms=not_after_ms)
             yield PlanProposed(incident.key, incident.attempt.number, lasting)
 
-    def _process_plan(self, incident: IncidentLifecycleState, now: Now) -> RemediationPlan | None:
-        """Return a plan that restarts or rolls back a process or sets a parameter, or None."""
-        hypotheses = guarded.current_hypotheses(incident)
-        if not hypotheses or self.awaits_readings(incident, now):
-            return None
-        if self.is_for_people(incident, now):
-            return None
-        plan = repair_planning.plan(
-            hypotheses,
-            self._window,
-            self._machine.manifest,
-            now.unix_ms,
-            now.unix_ms,
-            exhausted_actions(incident, self._window),
-            self._machine.law.catalogue,
-        )
-        if plan is None or is_futile(plan, self._findings.cause_of(incident)):
-            return None
-        opened_ms = self._stopwatch.opened_ms(incident, now)
-        return None if is_restart_premature(plan, self._window, opened_ms, now.unix_ms) else plan
-
     def _view(self, incident: IncidentLifecycleState, now: Now) -> IncidentView:
-        cause = self._findings.cause_of(incident)
-        return IncidentView(incident, self._machine, self._window, cause, now.unix_ms)
-
-    def guarded_plan(self, incident: IncidentLifecycleState, now: Now) -> RemediationPlan | None:
-        """Return a plan of guarded actions that the readings justify, or None."""
-        return guarded.plan(self._view(incident, now))
-
-    def awaits_readings(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether readings that may justify a guarded action are due, and still worth the wait."""
-        is_early = self._stopwatch.open_for_ms(incident, now) < guarded.MAX_WAIT_MS
-        return is_early and guarded.is_pending(self._view(incident, now))
-
-    def is_for_people(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether, on this agent's evidence, only an operator can fix the top hypothesis."""
-        diagnosed = incident.last_diagnosis
-        if incident.status not in (IncidentStatus.OPEN, IncidentStatus.DIAGNOSED):
-            return False
-        if self.guarded_plan(incident, now) is not None or self.awaits_readings(incident, now):
-            return False
-        if self.cause_needs_operator(incident, now):
-            return bool(incident.attempt.diagnoses)  # The diagnosis must name the cause first.
-        if diagnosed is None or not diagnosed.hypotheses:
-            # A finding such as a missed heartbeat says all that is known.
-            return diagnosed is not None and is_about_findings(incident)
-        return needs_escalation(
-            diagnosed.hypotheses[0],
-            self._window,
-            self._machine.manifest,
-            now.unix_ms,
-            self._machine.law.catalogue,
+        decision = self._diagnoser.decision_of(incident)
+        return IncidentView(
+            incident, self._machine, self._window, decision.direct_cause, now.unix_ms, decision
         )
-
-    def cause_needs_operator(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether a finding explains the incident, and no permitted action fixes that finding."""
-        cause, manifest = self._findings.cause_of(incident), self._machine.manifest
-        if cause is None or not (
-            cause.is_confirmed or not cause.service or self._is_settled(incident, now)
-        ):
-            return False
-        found = repair_planning.plan(
-            with_direct_cause((), cause),
-            self._window,
-            manifest,
-            now.unix_ms,
-            now.unix_ms,
-            exhausted_actions(incident, self._window),
-            self._machine.law.catalogue,
-        )
-        if found is None and cause.service and cause.finding.check.restart_helps:
-            # The restart may only be blocked for now, for example because the service is starting.
-            return not restart_block_reason(self._window, cause.service, now.unix_ms)
-        return found is None or is_futile(found, cause)
-
-    def _is_settled(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether the checks have had time to confirm a cause since the incident opened."""
-        return self._stopwatch.open_for_ms(incident, now) >= direct_causes.SETTLE_MS
 
     def assess_all(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield this agent's vote on each pending plan, after the vote has been stored."""
@@ -235,14 +168,13 @@ class ProposalHandler:
     ) -> tuple[Operation | None, str]:
         """Return this agent's assessment of a plan, or None to wait for more evidence.
 
-        For a requested plan, also return the reason.
+        Also return the reason, if the ledger's format can store it.
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
         view, request = self._view(incident, now), self._machine.current_request(incident)
         if request is not None:
             judgement, reason = assess_request(self.role, request, view)
         else:
-            reason = ""
             judgement = assess_plan(
                 self.role,
                 proposal.plan,
@@ -251,7 +183,9 @@ class ProposalHandler:
                 self._window,
                 now.unix_ms,
                 view.cause,
+                view.decision,
             )
+            reason = judgement.reason if self._machine.keeps("follow_ups") else ""
         patience_ms = self._machine.rules.patience.assess_ms // 2
         is_patient = self._stopwatch.waited_ms(incident, now) < patience_ms
         if judgement.verdict is AssessmentVerdict.ABSTAIN and is_patient:
@@ -309,9 +243,10 @@ class ProposalHandler:
             )
         if guarded.is_guarded(plan):
             return guarded.is_outdated(plan, self._window, now.unix_ms)
+        view = self._view(incident, now)
         return (
             repair_planning.is_outdated(plan, self._window, now.unix_ms)
-            or is_futile(plan, self._findings.cause_of(incident))
-            or with_approval_reasons(plan, self._view(incident, now)) is None
-            or self.guarded_plan(incident, now) is not None
+            or is_futile(plan, view.cause)
+            or with_approval_reasons(plan, view) is None
+            or guarded.plan(view) is not None
         )

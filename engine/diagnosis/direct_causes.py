@@ -1,48 +1,26 @@
-"""Selects the finding that explains an incident, and decides whether it confirms the cause. No I/O.
+"""How the findings of direct checks relate to an outage and to each other. No I/O.
 
-A finding explains an incident if it is about an affected service or one of its dependencies, and if
-it began at about the same time. It *confirms* the cause only if nothing else can have led to it and
-no unrelated finding competes with it. Otherwise it is still the top suspect.
-
-A warning explains an incident only if a service logs the same cause, as it does when it cannot write
-to a full disk on which it keeps no file open.
+A finding can explain an incident if it is about an affected service or one of its dependencies, and
+if it began at about the same time.
 """
 
 from collections.abc import Collection
 from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import ChangeInitiator, FaultKind, ServiceName
+from engine.core.types import FaultKind, ServiceName
+from engine.diagnosis.timing import (
+    LAG_MS,
+    LEAD_MS,
+)
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import is_effect_of_change, suspected_release_ms
-from engine.symptoms.clean_exits import is_missed
-from engine.symptoms.exception_surges import last_new_exception
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST, location_of
-from engine.symptoms.logged_causes import FAILING_RELEASE_MS, find_cause_line
-from engine.symptoms.orchestrator_findings import has_failing_replica
-from engine.symptoms.service_internals import settings_changed_ms
-from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
-from engine.telemetry.probe_failures import TIMEOUT, status_reason
-from engine.telemetry.sliding_window import SlidingWindow
 
-LEAD_MS = 300_000
-"""A finding that was critical for longer before an outage does not explain that outage."""
-LAG_MS = 120_000
-"""A finding that became critical later than this after an outage began is not its cause."""
-SETTLE_MS = 5_000
-"""Time for the check of an underlying problem to report, before a possible effect is confirmed."""
-DEATH_SETTLE_MS = 3_000
-"""Time for a dead process's last log lines to arrive, which may give another cause."""
-RECENT_DEATH_MS = 20_000
-"""A process that has been restarted still counts as dead for this long."""
-RECENT_WORK_MS = 120_000
-RECENT_ERRORS_MS = 15_000
-_EFFECTS = frozenset(
+EFFECT_KINDS = frozenset(
     {FaultKind.BACKLOG, FaultKind.SLOW, FaultKind.OVERLOADED, FaultKind.UNREACHABLE}
 )
 """Faults that almost any other fault can lead to."""
-_TIMEOUT_REASONS = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
 
 
 class Outage(NamedTuple):
@@ -64,40 +42,6 @@ class DirectCause(NamedTuple):
     is_confirmed: bool
 
 
-def find_direct_cause(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
-    """Return the finding that best explains ``outage``, or None."""
-    manifest = window.manifest
-    related = [it for it in window.checks.uncleared(now_ms) if explains(it, outage, manifest)]
-    critical = window.checks.critical(now_ms)
-    candidates = [
-        it
-        for it in related
-        if it in critical
-        and it.check.id != OVERLOADED_HOST
-        and not _follows_death(it, window, now_ms)
-        and not is_effect_of_change(window, it)
-    ]
-    roots = [it for it in candidates if not any(may_follow(it, by, manifest) for by in candidates)]
-    if not candidates:
-        return (
-            _logged_warning(window, outage, now_ms)
-            or _overload(window, outage, now_ms)
-            or _fixable_threat(critical, outage, manifest)
-        )
-    best = min(
-        roots or candidates,
-        key=lambda it: (not it.service, it.onset_ms // SETTLE_MS, it.digest),
-    )
-    is_doubtful = (
-        not roots
-        or any(not _is_same_problem(it, best, manifest) for it in roots)
-        or any(may_follow(best, it, manifest) for it in _recent(window, outage, now_ms))
-        or (may_be_effect(best) and _is_unsettled(best, window, now_ms))
-        or (not outage.opened_by and _has_other_death(best, outage, window, now_ms))
-    )
-    return DirectCause(best, location_of(best, manifest), not is_doubtful)
-
-
 def explains(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
     """Check whether ``finding`` can be the cause of ``outage``, by its location and its onset."""
     return finding.is_cause and fits(finding, outage, manifest)
@@ -116,7 +60,7 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
     is_backlog = finding.check.fault is FaultKind.BACKLOG
     reached = outage.services if is_backlog else with_dependencies(outage.services, manifest)
     if finding.check.id == OVERLOADED_HOST:
-        return _shares_machine(finding, reached, manifest)
+        return shares_machine(finding, reached, manifest)
     if is_backlog:
         return finding.service in reached
     return not reached.isdisjoint((finding.service, *finding.affected))
@@ -128,146 +72,14 @@ def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:
     return not finding.recorded.preexisting and -LEAD_MS <= offset_ms <= LAG_MS
 
 
-def died_by_itself(
-    window: SlidingWindow, service: ServiceName, outage: Outage, now_ms: int
-) -> bool:
-    """Check whether the process of ``service`` is dead or halted, with no sign of an underlying cause."""
-    manifest = window.manifest
-    if service not in with_dependencies(outage.services, manifest):
-        return False
-    if window.is_halted(service, now_ms):
-        return window.halted_for_ms(service, now_ms) >= DEATH_SETTLE_MS
-    polls, for_ms = window.dead_for(service, now_ms, RECENT_DEATH_MS)
-    if polls < 2 or for_ms < DEATH_SETTLE_MS or _was_changed(window, service, now_ms):
-        return False
-    needed = with_dependencies((service,), manifest)
-    return not (
-        any(it != service and _is_down(window, it, now_ms, RECENT_DEATH_MS) for it in needed)
-        or any(find_cause_line(window, it, now_ms) for it in needed)
-        or last_new_exception(window, service, now_ms)
-        or any(
-            (it.is_critical or onset_fits(it, outage))
-            and it.check.fault not in _EFFECTS
-            and (it.service in needed or _shares_machine(it, (service,), manifest))
-            for it in window.checks.uncleared(now_ms)
-            if it.is_cause
-        )
-    )
-
-
-def _logged_warning(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
-    """Return a recent warning whose cause is logged by a service of ``outage`` or by a dependency.
-
-    The warning confirms the cause only if no other finding near that service has the same cause.
-    """
-    manifest = window.manifest
-    findings = [it for it in window.checks.current(now_ms) if it.is_cause and it.check.cause]
-    recent = [
-        it
-        for it in findings
-        if not it.is_critical and onset_fits(it, outage) and not is_effect_of_change(window, it)
-    ]
-    if not recent or outage.opened_by:
-        return None
-    for service in sorted(with_dependencies(outage.services, manifest)):
-        line = find_cause_line(window, service, now_ms)
-        if line is None:
-            continue
-        needed = with_dependencies((service,), manifest)
-        alike = [
-            it
-            for it in findings
-            if it.check.cause == line.cause
-            and (it.service in needed or _shares_machine(it, (service,), manifest))
-        ]
-        best = max((it for it in alike if it in recent), key=lambda it: it.onset_ms, default=None)
-        if best is None:
-            continue
-        is_doubtful = (
-            len(alike) > 1
-            or any(may_follow(best, it, manifest) for it in _recent(window, outage, now_ms))
-            or (may_be_effect(best) and _is_unsettled(best, window, now_ms))
-            or _has_other_death(best._replace(affected=(service,)), outage, window, now_ms)
-        )
-        return DirectCause(best, best.service or service, not is_doubtful)
-    return None
-
-
-def _fixable_threat(
-    critical: Collection[TrackedFinding], outage: Outage, manifest: Manifest
-) -> DirectCause | None:
-    """Return the finding that opened an incident before anything failed, if it shows its own fix.
-
-    Examples are a filling disk with expendable files, and an expiring certificate with a replacement.
-    """
-    opening = {it.digest for it in outage.opened_by}
-    for it in critical:
-        if it.digest in opening and (it.cleanups or it.certificate_fix):
-            return DirectCause(it, location_of(it, manifest), is_confirmed=True)
-    return None
-
-
-def _overload(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
-    """Return an overloaded machine as the cause, if the symptoms are only slowness and timeouts.
-
-    An overload that began long before the outage is only suspected.
-    """
-    manifest = window.manifest
-    reached = with_dependencies(outage.services, manifest)
-    for it in window.checks.critical(now_ms):
-        if it.check.id != OVERLOADED_HOST:
-            continue
-        if any(it.digest == own.digest for own in outage.opened_by):
-            is_effect = any(may_follow(it, by, manifest) for by in _recent(window, outage, now_ms))
-            return DirectCause(it, ServiceName(""), is_confirmed=not is_effect)
-        is_here = not outage.opened_by and _shares_machine(it, reached, manifest)
-        if is_here and not _has_own_fault(window, reached, now_ms):
-            is_settled = now_ms - max(it.onset_ms, outage.onset_ms) >= SETTLE_MS
-            is_alone = not any(
-                other.digest != it.digest and other.check.fault not in _EFFECTS
-                for other in _recent(window, outage, now_ms)
-            )
-            return DirectCause(
-                it, ServiceName(""), onset_fits(it, outage) and is_settled and is_alone
-            )
-    return None
-
-
-def _has_own_fault(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
-    """Check whether any of ``services`` fails in a way that a slow machine does not explain."""
-    steps = window.checks.requests.since(now_ms - RECENT_ERRORS_MS)
-    return (
-        sum(it.internal_errors for it in steps if it.target in services) > 1
-        or any(
-            it.service in services and it.reason not in _TIMEOUT_REASONS
-            for it in window.check_failures.current(now_ms)
-        )
-        or any(
-            _is_down(window, it, now_ms, RECENT_DEATH_MS)
-            or has_failing_replica(window, it, now_ms)
-            or find_cause_line(window, it, now_ms)
-            for it in services
-        )
-    )
-
-
-def _recent(window: SlidingWindow, outage: Outage, now_ms: int) -> list[TrackedFinding]:
-    """Return the check findings, including warnings, that may have contributed to the outage."""
-    return [
-        it
-        for it in window.checks.uncleared(now_ms)
-        if it.is_cause and (it.is_critical or onset_fits(it, outage))
-    ]
-
-
 def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest) -> bool:
     """Check whether the problem in one finding (``cause``) can have led to that in another (``effect``)."""
     if effect.check.id == cause.check.id:
         return False
     is_overload = cause.check.id == OVERLOADED_HOST
     is_plausible = cause.check.id in effect.check.follows or (
-        effect.check.fault in _EFFECTS
-        and (cause.is_critical if is_overload else cause.check.fault not in _EFFECTS)
+        effect.check.fault in EFFECT_KINDS
+        and (cause.is_critical if is_overload else cause.check.fault not in EFFECT_KINDS)
     )
     needed = possible_origins(effect, manifest)
     is_near = not needed.isdisjoint((cause.service, *cause.affected)) or (
@@ -276,7 +88,7 @@ def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest
     return is_plausible and is_near
 
 
-def _is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manifest) -> bool:
+def is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manifest) -> bool:
     """Check whether two findings show the same kind of fault in the same location.
 
     An example is two findings about blocking database sessions.
@@ -287,40 +99,7 @@ def _is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manif
 
 def may_be_effect(finding: TrackedFinding) -> bool:
     """Check whether the problem in ``finding`` can be a side effect of some other problem."""
-    return bool(finding.check.follows) or finding.check.fault in _EFFECTS
-
-
-def _is_unsettled(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether it is too early to confirm as the root cause a finding that may be a side effect.
-
-    That is the case if the finding is very new, or came with a release that may have caused it.
-    """
-    service = location_of(finding, window.manifest)
-    near = (service, *finding.affected, *window.manifest.callers_of(service))
-    released = (suspected_release_ms(window, it, finding.onset_ms - LAG_MS) for it in near)
-    return now_ms - finding.onset_ms < SETTLE_MS or any(
-        it is not None and it <= finding.onset_ms for it in released
-    )
-
-
-def _follows_death(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether a dead or halted process can explain ``finding``, as it does a growing queue."""
-    origins = possible_origins(finding, window.manifest)
-    if finding.check.fault not in _EFFECTS:
-        # Files and threads also run out while a service waits for a dependency.
-        own = {finding.service, *finding.affected}
-        needed = with_dependencies((finding.service,), window.manifest)
-        origins = needed - own if finding.check.follows else frozenset()
-    views = ((it, window.life(it)) for it in origins)
-    return any(
-        _is_down(window, name, now_ms)
-        or (
-            view is not None
-            and is_stopped(window, name)
-            and view.life.since_ms > finding.onset_ms - LEAD_MS
-        )
-        for name, view in views
-    )
+    return bool(finding.check.follows) or finding.check.fault in EFFECT_KINDS
 
 
 def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[ServiceName]:
@@ -333,47 +112,7 @@ def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[S
     return found | with_dependencies(callers, manifest)
 
 
-def _has_other_death(
-    finding: TrackedFinding, outage: Outage, window: SlidingWindow, now_ms: int
-) -> bool:
-    """Check whether a process that is down is an alternative explanation of the outage.
-
-    A process does not count if the problem in ``finding`` can have stopped it.
-    """
-    manifest = window.manifest
-    own = {location_of(finding, manifest), *finding.affected}
-    return any(
-        _is_down(window, it, now_ms) and own.isdisjoint(with_dependencies((it,), manifest))
-        for it in with_dependencies(outage.services, manifest)
-    )
-
-
-def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int, back_ms: int = 0) -> bool:
-    return (
-        window.dead_for(service, now_ms, back_ms)[0] > 0
-        or window.is_halted(service, now_ms)
-        or (is_stopped(window, service) and is_missed(window, service, now_ms))
-    )
-
-
-def _was_changed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a release, new settings or a manual restart may have made ``service`` exit."""
-    view = window.life(service)
-    is_restarted = (
-        view is not None
-        and view.life.by is not ChangeInitiator.SWARM
-        and now_ms - view.worked_ms < RECENT_WORK_MS
-    )
-    status = window.status(service)
-    return (
-        is_restarted
-        or (status is not None and status.coming is not None)
-        or suspected_release_ms(window, service, now_ms - FAILING_RELEASE_MS) is not None
-        or settings_changed_ms(window, service, now_ms) is not None
-    )
-
-
-def _shares_machine(
+def shares_machine(
     finding: TrackedFinding, services: Collection[ServiceName], manifest: Manifest
 ) -> bool:
     """Check whether ``finding`` is about a machine on which one of ``services`` runs."""

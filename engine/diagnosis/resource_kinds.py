@@ -3,10 +3,11 @@
 import re
 from collections.abc import Sequence
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from engine.consensus.state_machine.operation_sizes import needs_newer_format
-from engine.core.types import Hypothesis, HypothesisEvidence, SignalKind
+from engine.core.types import Citation, Hypothesis, HypothesisEvidence, SignalKind
 from engine.telemetry.observations_to_records import USED_SHARE
 
 _SPLIT = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])")
@@ -35,9 +36,10 @@ def known_evidence(
 ) -> tuple[HypothesisEvidence, ...]:
     """Return the evidence that can be stored in the given version of the ledger format.
 
-    Version 1 has fewer signal kinds.
+    Version 1 has fewer signal kinds, and versions before 5 have no citations.
     """
-    return tuple(it for it in evidence if fold > 1 or not needs_newer_format(it))
+    plain = evidence if fold >= Citation.SINCE else [replace(it, cites=UNSET) for it in evidence]
+    return tuple(it for it in plain if fold > 1 or not needs_newer_format(it))
 
 
 def known_hypotheses(hypotheses: Sequence[Hypothesis], fold: int) -> tuple[Hypothesis, ...]:

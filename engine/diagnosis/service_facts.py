@@ -7,6 +7,7 @@ from engine.analysis.diagnosis.facts import ServiceFacts
 from engine.analysis.diagnosis.internal_state import ServiceInternals
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import ServiceName
+from engine.diagnosis.timing import RECENTLY_RECOVERED_MS
 from engine.symptoms.backlogs import growing_queue
 from engine.symptoms.broken_links import answers_any_caller
 from engine.symptoms.check_causes import fails_tls, restart_cannot_fix
@@ -22,7 +23,6 @@ from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 
-RECENTLY_RECOVERED_MS = 6_000
 ERROR_LEVELS = ("error", "critical")
 MIN_LINES = 2
 MAX_ALERTS = 4

@@ -27,6 +27,8 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.lifecycle import STOP_OUTAGE_MS, ProcessLifecycleState
 from engine.core.types import (
+    Citation,
+    CitationKind,
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
@@ -34,8 +36,10 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.citations import with_citation
 from engine.diagnosis.resource_kinds import resource_kind
 from engine.diagnosis.service_facts import changed_ms, facts_of
+from engine.diagnosis.timing import PROPAGATION_MS, RECENT_MS
 from engine.symptoms.broken_links import cut_off_callers
 from engine.symptoms.call_graph import entry_services, graph_of
 from engine.symptoms.check_causes import with_reason
@@ -52,10 +56,6 @@ from engine.symptoms.sustained_anomalies import began_ms
 from engine.symptoms.traffic_suspects import traffic_suspects
 from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 
-RECENT_MS = 10_000
-"""How far back to look if the onset of the failure is unknown."""
-PROPAGATION_MS = 15_000
-"""Time within which users are affected by the failure of a service that they depend on."""
 INCONCLUSIVE = 0.5
 """No diagnosis is given if the probability that no service is the cause reaches this value."""
 RULED_OUT_WEIGHT = 1.5
@@ -220,7 +220,9 @@ def rank(
         if is_forgotten(window, name, now_ms):
             # Its callers report it as unreachable, which is only the effect of the stop.
             stop = str(ProcessLifecycleState.STOPPED)
-            shown = HypothesisEvidence(SignalId(name, SignalKind.EVENTS), STOP_WEIGHT, stop)
+            shown = HypothesisEvidence(
+                SignalId(name, SignalKind.EVENTS), STOP_WEIGHT, stop, Citation(CitationKind.STOP)
+            )
             kinds, evidence = {FaultKind.CRASH: 1.0}, (*evidence[: MAX_EVIDENCE - 1], shown)
         for kind, part in kinds.items():
             permille = int(1_000 * suspect.probability * part)
@@ -453,7 +455,8 @@ def _evidence(
             found.insert(
                 1, HypothesisEvidence(SignalId(service, SignalKind.LOGS), FINAL_ERROR_WEIGHT, words)
             )
-    return tuple(with_reason(found[:MAX_EVIDENCE], window, service, now_ms))
+    explained = with_reason(found[:MAX_EVIDENCE], window, service, now_ms)
+    return tuple(with_citation(it, window, now_ms) for it in explained)
 
 
 def _broken_link_signal(callee: str, caller: str, window: SlidingWindow) -> SignalId:

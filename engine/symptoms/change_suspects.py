@@ -7,17 +7,14 @@ from collections.abc import Collection, Iterator
 
 from engine.changes.model import Change
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
-from engine.changes.verdicts.ids import Reason
 from engine.core.types import (
     Anomaly,
     ChangeKind,
     ChangeObserved,
-    FaultKind,
     ServiceName,
     SignalId,
     SignalKind,
 )
-from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 SAME_RELEASE_MS = 120_000
@@ -160,24 +157,6 @@ def sharing_suspected_release(
         and any(each.service in services for each in (it, *others))
         for each in (it, *others)
     )
-
-
-def is_effect_of_change(window: SlidingWindow, finding: TrackedFinding) -> bool:
-    """Check whether a suspected deployment explains ``finding``, so that the finding is not the cause."""
-    for it in suspected(window):
-        is_leak = it.judgement.reason is Reason.MEMORY_GROWTH
-        if is_leak and finding.check.id == HOST_MEMORY_CHECK:
-            return True
-        if (
-            it.service not in (finding.service, *finding.affected)
-            or finding.onset_ms < it.started_ms
-        ):
-            continue
-        if finding.check.id in MEMORY_CHECKS or finding.check.fault is FaultKind.CRASH:
-            return True
-        if finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(it.kinds):
-            return True
-    return False
 
 
 def requested_undo_signals(window: SlidingWindow) -> set[SignalId]:

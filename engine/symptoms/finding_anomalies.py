@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine.cause_status import OVERLOAD_CHECK
 from engine.core.lifecycle import STARTING_STATES
 from engine.core.types import Anomaly, FaultKind, ServiceName, SignalId, SignalKind
 from engine.symptoms.suppression import suppressed_until_ms
@@ -17,7 +18,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 VISITORS = "visitors"
 """The caller name for the requests in access logs."""
 FINDING_PERMILLE = 995
-OVERLOADED_HOST = "host.overloaded"
+OVERLOADED_HOST = OVERLOAD_CHECK
 """The id of the check whose critical finding explains slowness in all services of a machine."""
 OUTLASTS_MS = 10_000
 """A finding that began during a restart counts once it has outlasted the restart by this long."""

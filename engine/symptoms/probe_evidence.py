@@ -22,7 +22,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.symptoms.suppression import is_stopped
-from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP
+from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP, all_checked_ms
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, SlidingWindow, probe_source_name
@@ -138,6 +138,19 @@ def has_yet_to_probe(
         return False
     is_ill = bool(window.bad_answers(service, 0, now_ms))
     return not is_ill and not window.is_answered_well(service, since_ms)
+
+
+def probe_due_in_ms(
+    window: SlidingWindow,
+    services: Collection[ServiceName],
+    agents: int,
+    opened_ms: int,
+    open_for_ms: int,
+    now_ms: int,
+) -> int:
+    """Return the time within which this agent probes ``services``, or 0 if it has since ``opened_ms``."""
+    is_due = any(has_yet_to_probe(window, it, opened_ms, now_ms) for it in services)
+    return max(0, all_checked_ms(agents) - open_for_ms) if is_due else 0
 
 
 def gets_no_answer(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 
 from chaos.fleet.rulebook import applicable_actions, rollback_actions
-from engine.agents.fixes.repair_planning import SHED_S
+from engine.agents.fixes.processes import SHED_S
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     EndSession,

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.agents.fixes import repair_planning
+from engine.agents.fixes.processes import SHED_S
 from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
@@ -174,7 +175,7 @@ def _possible_repairs(service: ServiceName, window: SlidingWindow) -> list[Repai
         found.append(RollBack(service, status.generation, status.changes[-2].release))
     for dial in status.dials:
         if dial.may_be:
-            lapses_s = repair_planning.SHED_S if dial.knob is RuntimeParameterKind.ADMITTED else 0
+            lapses_s = SHED_S if dial.knob is RuntimeParameterKind.ADMITTED else 0
             found.append(SetParameter(service, dial.knob, dial.now, dial.may_be[0], "", lapses_s))
     return found
 

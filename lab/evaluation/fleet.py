@@ -8,7 +8,6 @@ incident thereby becomes a regression test for the code that handled it.
 from engine.agents.detect.detection import anomalies, has_recovered, incident_subject
 from engine.agents.detect.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
 from engine.agents.detecting_window import create_window
-from engine.agents.diagnose.conclusive import CONCLUSIVE_PERMILLE
 from engine.consensus.cluster.fleet_manifest import (
     EXTERNAL_CALLER,
     CallSpec,
@@ -19,6 +18,7 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.core.types import ServiceName
 from engine.diagnosis.scope import IncidentScope
 from engine.diagnosis.service_ranking import rank
+from engine.diagnosis.timing import CONCLUSIVE_PERMILLE
 from engine.symptoms.recovery import MIN_RECOVERY_MS
 from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
 from engine.telemetry.records import MetricPoint, TraceSpan

@@ -7,7 +7,7 @@ from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
 from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
-from engine.diagnosis.direct_causes import LEAD_MS
+from engine.diagnosis.timing import LEAD_MS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
 from engine.symptoms.exits import KILLED, OUT_OF_MEMORY, last_exit

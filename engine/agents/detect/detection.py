@@ -160,7 +160,9 @@ def assess(
     Failures in its callers only show that some dependency is failing, not which one.
     """
     if not _has_enough_data(window, now_ms):
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN, 0, reason="it has too little current telemetry"
+        )
     ended = [it.service for it in plan.actions if has_quit(window, it.service)]
     if ended:
         # This agent sees the exit. The agent that ran the probe sees its effect on users.
@@ -169,10 +171,16 @@ def assess(
             AssessmentVerdict.ACCEPT,
             EXPLICIT_EVIDENCE_PERMILLE,
             (HypothesisEvidence(signal, 5 * EXPLICIT_EVIDENCE_PERMILLE),),
+            reason="it sees that the target has exited",
         )
     real = [a for a in anomalies(window, manifest, now_ms) if a.likelihood_permille >= 800]
     if not real:
-        return PlanJudgement(AssessmentVerdict.REJECT, 50, _healthy_link_evidence(window, manifest))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            50,
+            _healthy_link_evidence(window, manifest),
+            reason="it sees no anomaly",
+        )
     targets = {action.service for action in plan.actions}
     shown_at = set[str]().union(
         *(indicator_services(window, manifest, it, now_ms) for it in targets)
@@ -184,15 +192,30 @@ def assess(
         HypothesisEvidence(a.signal, sign * 5 * a.likelihood_permille) for a in chosen[:8]
     )
     if not on_path:
-        return PlanJudgement(AssessmentVerdict.REJECT, 100, evidence)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            100,
+            evidence,
+            reason="the anomalies that it sees are not in the target",
+        )
     deeper = [it for it in real if it.signal.caller in targets and it.signal.service not in targets]
     if deeper:
         # The targets' dependencies are also affected, so the targets only pass failures on.
         against = tuple(
             HypothesisEvidence(a.signal, -4 * a.likelihood_permille) for a in deeper[:8]
         )
-        return PlanJudgement(AssessmentVerdict.REJECT, 200, against)
-    return PlanJudgement(AssessmentVerdict.ACCEPT, on_path[0].likelihood_permille, evidence)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            200,
+            against,
+            reason="the target's dependencies fail too, so the target only passes failures on",
+        )
+    return PlanJudgement(
+        AssessmentVerdict.ACCEPT,
+        on_path[0].likelihood_permille,
+        evidence,
+        reason="it sees an anomaly in the target",
+    )
 
 
 # --- Detectors for single signals -----------------------------------------------------------------

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from engine.agents.detect import detection
 from engine.agents.detect.symptom_attribution import SymptomAttributor
+from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
 from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import (
@@ -33,7 +34,6 @@ from engine.core.types import (
 )
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
-from engine.symptoms.change_suspects import requested_undo_signals
 from engine.symptoms.suppression import awaits_status
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -56,14 +56,19 @@ class IncidentOpener:
     """Opens incidents for the anomalies of one agent that no open incident explains."""
 
     def __init__(
-        self, agent: AgentId, role: AgentRole, council: IncidentStateMachine, window: SlidingWindow
+        self,
+        agent: AgentId,
+        role: AgentRole,
+        council: IncidentStateMachine,
+        window: SlidingWindow,
+        diagnoser: Diagnoser | None = None,
     ) -> None:
         """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._agent = agent
         self._role = role
         self._council = council
         self._window = window
-        self.attributor = SymptomAttributor(council, window)
+        self.attributor = SymptomAttributor(council, window, diagnoser)
         self._uneasy_since: int | None = None
         self._awaited: set[ServiceName] = set()
         self._awaited_since: int | None = None
@@ -101,10 +106,8 @@ class IncidentOpener:
         ]
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         taken = self._taken(waiting)
-        subject = (
-            detection.incident_subject(anomalies, manifest, taken)
-            or self._subject_for_undo(anomalies, taken)
-            or self._foretold(now, self.attributor.scopes)
+        subject = detection.incident_subject(anomalies, manifest, taken) or self._foretold(
+            now, self.attributor.scopes
         )
         if subject is not None:
             subject = self._valid_subject(subject, taken)
@@ -128,23 +131,6 @@ class IncidentOpener:
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
-
-    def _subject_for_undo(self, anomalies: Sequence[Anomaly], taken: Collection[str]) -> str | None:
-        """Return a subject for a requested undo whose service already has an incident, or None.
-
-        The ledger allows one open incident for each subject, so the SLO or a caller stands in.
-        """
-        manifest, requested = self._council.manifest, requested_undo_signals(self._window)
-        candidates = (
-            subject
-            for it in anomalies
-            if it.signal in requested
-            for subject in (
-                manifest.objective.subject,
-                *sorted(manifest.callers_of(it.signal.service)),
-            )
-        )
-        return next((it for it in candidates if it not in taken), None)
 
     def _may_be_restart(self, anomalies: Collection[Anomaly], now: Now) -> bool:
         """Check whether a restart that the orchestrator has not reported yet may explain ``anomalies``."""

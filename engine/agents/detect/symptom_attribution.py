@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
+from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import (
     IncidentScope,
@@ -25,7 +25,7 @@ from engine.diagnosis.scope import (
     joined_subjects,
     scope_of,
 )
-from engine.symptoms.change_suspects import requested_undo_signals, sharing_suspected_release
+from engine.symptoms.change_suspects import sharing_suspected_release
 from engine.symptoms.finding_anomalies import VISITORS
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
@@ -56,13 +56,18 @@ class _IncidentSymptoms(msgspec.Struct):
 class SymptomAttributor:
     """Tracks which of one agent's anomalies each open incident explains."""
 
-    def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
+    def __init__(
+        self,
+        council: IncidentStateMachine,
+        window: SlidingWindow,
+        diagnoser: Diagnoser | None = None,
+    ) -> None:
         """Start without history. The first anomalies seen are attributed to the open incidents."""
         self._council = council
         self._window = window
         self._known: dict[IncidentKey, _IncidentSymptoms] = {}
         self._explained: dict[IncidentKey, frozenset[SignalId]] = {}
-        self.findings = IncidentFindings(council, window)
+        self.findings = IncidentFindings(council, window, diagnoser)
         """The findings of direct checks that belong to each open incident."""
         self.felt: dict[IncidentKey, IncidentScope] = {}
         """The scopes of the open incidents that affect users."""
@@ -76,7 +81,7 @@ class SymptomAttributor:
         self._known = {key: it for key, it in self._known.items() if key in live}
         began = onsets_ms(self._window, now.unix_ms) if waiting else {}
         self._explained, self.scopes, self.felt = {}, [], {}
-        self.findings.update(now.unix_ms)
+        self.findings.update(now.unix_ms, now.monotonic_ms)
         for incident in waiting:
             joined = joined_services(incident, self._council)
             scope = scope_of(incident, manifest, joined)
@@ -111,9 +116,6 @@ class SymptomAttributor:
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
-            if incident.status in OPERATOR_OWNED_STATUSES:
-                # The agents make no further plan in this incident, so the undo needs its own.
-                explained -= requested_undo_signals(self._window)
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:

@@ -2,25 +2,23 @@
 
 from collections.abc import Collection, Iterator
 
+from engine.agents.diagnose.diagnoser import Diagnoser
+from engine.agents.stopwatch import Now, Stopwatch
 from engine.checks.model import FindingSeverity
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import (
     CauseIdentified,
     Digest,
-    FaultKind,
     IncidentKey,
     SignalId,
     SourceKind,
     SymptomSource,
 )
 from engine.diagnosis.direct_causes import (
-    LEAD_MS,
     DirectCause,
     Outage,
-    died_by_itself,
     explains,
-    find_direct_cause,
     fits,
     may_be_effect,
     may_follow,
@@ -28,39 +26,42 @@ from engine.diagnosis.direct_causes import (
     possible_origins,
 )
 from engine.diagnosis.scope import causes_of, is_about_findings, is_user_facing, scope_of
+from engine.diagnosis.timing import LEAD_MS, MAX_DETECTION_MS
 from engine.symptoms.change_suspects import suspected
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
-from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
-
-MAX_DETECTION_MS = 60_000
-"""User impact that began longer before an incident opened belongs to an earlier problem."""
 
 
 class IncidentFindings:
     """Tracks, for one agent, which findings belong to each open incident and which is its cause."""
 
-    def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
+    def __init__(
+        self,
+        council: IncidentStateMachine,
+        window: SlidingWindow,
+        diagnoser: Diagnoser | None = None,
+    ) -> None:
         """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._council = council
         self._window = window
         self._outages: dict[IncidentKey, Outage] = {}
         self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
         """The critical findings that each incident has had, until they are cleared."""
-        self._causes: dict[IncidentKey, DirectCause | None] = {}
+        self._diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
         self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
         """The findings that the last update dropped because their check has long been unable to run."""
 
-    def update(self, now_ms: int) -> None:
-        """Assign the current findings to the open incidents. Call this before any query."""
+    def update(self, now_ms: int, monotonic_ms: int | None = None) -> None:
+        """Diagnose the open incidents and assign the current findings to them. Call this before any query."""
         waiting = self._council.open_incidents
         self._outages = {it.key: self._outage(it, now_ms) for it in waiting}
-        self._causes = {
-            key: find_direct_cause(self._window, it, now_ms) for key, it in self._outages.items()
-        }
+        now = Now(now_ms, now_ms if monotonic_ms is None else monotonic_ms)
+        self._diagnoser.update(
+            self._outages, {key: it.values() for key, it in self._own.items()}, now
+        )
         before, self._own, self.expired = self._own, {}, {}
         checks = self._window.checks
         uncleared = {it.digest: it for it in checks.uncleared(now_ms)}
@@ -84,7 +85,7 @@ class IncidentFindings:
 
     def cause_of(self, incident: IncidentLifecycleState) -> DirectCause | None:
         """Return the finding that explains ``incident``, or None."""
-        return self._causes.get(incident.key)
+        return self._diagnoser.decision_of(incident).direct_cause
 
     def findings_of(self, incident: IncidentLifecycleState) -> Collection[TrackedFinding]:
         """Return the critical findings of ``incident`` that are not cleared, including unverified ones."""
@@ -119,23 +120,14 @@ class IncidentFindings:
         self, incident: IncidentLifecycleState, now_ms: int
     ) -> CauseIdentified | None:
         """Return this agent's report of the cause of ``incident``, if direct evidence confirms one."""
-        cause = self.cause_of(incident)
-        if cause is not None:
-            found = cause.finding
-            report = CauseIdentified(incident.key, found.service, found.check.fault, found.digest)
-            return report if cause.is_confirmed and self._may_replace(incident, found) else None
-        diagnosed = incident.last_conclusive_diagnosis
-        if diagnosed is None or self._confirmed(incident) is not None:
+        cause = self._diagnoser.decision_of(incident).confirmed
+        if cause is None:
             return None
-        top = diagnosed.hypotheses[0]
-        is_halted = self._window.is_halted(top.service, now_ms)
-        if top.kind is not (FaultKind.HANG if is_halted else FaultKind.CRASH):
-            return None
-        if not is_forgotten(self._window, top.service, now_ms) and not died_by_itself(
-            self._window, top.service, self._outages[incident.key], now_ms
-        ):
-            return None
-        return CauseIdentified(incident.key, top.service, top.kind)
+        if (found := cause.finding) is not None:
+            report = CauseIdentified(incident.key, found.service, cause.fault, found.digest)
+            return report if self._may_replace(incident, found) else None
+        is_first = self._confirmed(incident) is None
+        return CauseIdentified(incident.key, cause.service, cause.fault) if is_first else None
 
     def _may_replace(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
         """Check whether ``finding`` may take the place of the incident's confirmed cause, if it has one.
@@ -145,6 +137,8 @@ class IncidentFindings:
         confirmed = self._confirmed(incident)
         if confirmed is None or confirmed.finding == finding.digest:
             return True
+        if finding.check.id == OVERLOADED_HOST:
+            return False
         if not confirmed.finding:
             return not may_be_effect(finding) and confirmed.service in (
                 finding.service,

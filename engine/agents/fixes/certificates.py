@@ -21,6 +21,7 @@ class CertificateRemedy(Remedy):
     """Replaces a certificate in the way that its finding shows to be possible."""
 
     actions = (ReloadService, RenewCertificate)
+    requirement = "a certificate that this action replaces"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the fix of each critical certificate of the incident."""
@@ -33,15 +34,13 @@ class CertificateRemedy(Remedy):
             if (action := _fix(it, view.window)) is not None
         ]
 
-    def explain(
-        self, action: GuardedAction, suspected: Hypothesis, view: IncidentView
-    ) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that clients refuse the service's certificate."""
         evidence = suspected.evidence if suspected.service == action.service else ()
         return Hypothesis(action.service, EXPIRED.fault, suspected.probability_permille, evidence)
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept only the action and the fingerprint that this agent's own report shows."""
         if not view.window.knows_status(action.service, view.now_ms):
@@ -52,7 +51,7 @@ class CertificateRemedy(Remedy):
         is_known = _due(view.window, view.now_ms) or view.cause is not None
         return AssessmentVerdict.REJECT if is_known else AssessmentVerdict.ABSTAIN
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the service's certificate now needs another fix, or can have none."""
         found = [it for it in _due(window, now_ms) if it.service == action.service]
         return (

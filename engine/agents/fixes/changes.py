@@ -3,11 +3,6 @@
 from collections.abc import Sequence
 
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
-from engine.agents.diagnose.change_diagnosis import (
-    is_blocked_by_change,
-    suspected_change,
-    with_blamed_change,
-)
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import DATA_STORE_VERSION, merged_risks
@@ -27,10 +22,12 @@ from engine.core.types import (
     Hypothesis,
     Policy,
     RemediationPlan,
+    Repair,
     RevertChange,
     RollBack,
     ServiceName,
 )
+from engine.diagnosis.hypotheses import change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import deployed_together, judged_release
 from engine.telemetry.sliding_window import SlidingWindow
@@ -45,6 +42,7 @@ class RevertRemedy(Remedy):
     """Reverts a deployment that the agents have judged unhealthy and that explains the incident."""
 
     actions = (RevertChange,)
+    requirement = "a blamed change that this undo reverts"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the revert of the deployment that this agent blames, whatever the diagnosis was."""
@@ -52,7 +50,7 @@ class RevertRemedy(Remedy):
         action = _revert(blamed, view) if blamed and _is_justified(blamed, view) else None
         return [action] if action else []
 
-    def steps(self, action: GuardedAction, view: IncidentView) -> tuple[GuardedAction, ...]:
+    def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Add the reverts of the services that got the same release, so that all run the same code.
 
         A service is left out if it would make the plan wait for an approval that ``action`` does not need.
@@ -63,14 +61,13 @@ class RevertRemedy(Remedy):
         others = [it for it in others if _mode((action, it), view) is mode]
         return (action, *others)[: view.machine.law.catalogue.most_actions]
 
-    def explain(
-        self, action: GuardedAction, suspected: Hypothesis, view: IncidentView
-    ) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that names the blamed changes."""
-        return with_blamed_change((suspected,), _suspect(view))[0]
+        blamed = _suspect(view)
+        return suspected if blamed is None else change_hypothesis(blamed, (suspected,))
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept only the revert that this agent would propose itself."""
         if not view.window.changes.is_current(action.service, view.now_ms):
@@ -88,7 +85,7 @@ class RevertRemedy(Remedy):
         is_undecided = not is_known or self.is_pending(hypothesis, view)
         return AssessmentVerdict.ABSTAIN if is_undecided else AssessmentVerdict.REJECT
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the service has changed again, or an unrequested undo has become needless."""
         state = window.changes.state(action.service)
         if not isinstance(action, RevertChange) or state is None:
@@ -111,9 +108,7 @@ class RevertRemedy(Remedy):
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
         """Check whether a deployment is suspected, and this agent or the ledger has no verdict yet."""
         found = _suspect(view)
-        if found is None or is_blocked_by_change(
-            view.incident, view.machine, view.window, view.now_ms
-        ):
+        if found is None or not view.diagnosis().awaits_verdict:
             return False
         agreed = find_change(view.machine, found.changes[0])
         is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY
@@ -151,10 +146,10 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
 
 
 def _suspect(view: IncidentView) -> Suspicion | None:
-    return suspected_change(view.incident, view.machine, view.window, view.cause)
+    return view.diagnosis().deployment
 
 
-def _mode(actions: tuple[GuardedAction, ...], view: IncidentView) -> Policy:
+def _mode(actions: tuple[Repair, ...], view: IncidentView) -> Policy:
     machine, hypothesis = view.machine, Hypothesis(actions[0].service, FaultKind.BAD_DEPLOY, 0)
     return machine.mode(
         action_catalogue.plan(

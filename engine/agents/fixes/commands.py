@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from engine.agents.diagnose.finding_diagnosis import SUSPECTED_PERMILLE
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
@@ -13,9 +12,11 @@ from engine.core.types import (
     GuardedAction,
     Hypothesis,
     RemediationPlan,
+    Repair,
     RunCommand,
     ServiceName,
 )
+from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE
 from engine.diagnosis.scope import causes_of, initial_services, scope_of
 from engine.symptoms.finding_anomalies import signal_of
 from engine.telemetry.check_results import TrackedFinding
@@ -28,6 +29,7 @@ class CommandRemedy(Remedy):
     """Runs each command at most once in an incident, in the order of the settings."""
 
     actions = (RunCommand,)
+    requirement = "the command's finding or alert"
 
     def suspect(self, view: IncidentView) -> Hypothesis | None:
         """Return the service of the first trigger that is present, because a command needs no diagnosis."""
@@ -38,14 +40,12 @@ class CommandRemedy(Remedy):
         """Return the commands whose triggers belong to the incident, those of the suspect first."""
         return sorted(_due(view), key=lambda it: it.service != hypothesis.service)
 
-    def explain(
-        self, action: GuardedAction, suspected: Hypothesis, view: IncidentView
-    ) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the diagnosis if it names the command's service, and otherwise the trigger's fault."""
         return suspected if suspected.service == action.service else _hypothesis(action, view)
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept a command only as the fleet defines it, and only if this agent sees its trigger."""
         bound = _bound(action, view.machine.manifest)
@@ -60,7 +60,7 @@ class CommandRemedy(Remedy):
         is_unverified = own.is_relayed and not action.is_relayed
         return AssessmentVerdict.ABSTAIN if is_unverified else AssessmentVerdict.ACCEPT
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the command has changed, or its finding or alert has ended."""
         bound = _bound(action, window.manifest)
         if bound is None:
@@ -81,7 +81,7 @@ def trigger_wait_ms(plan: RemediationPlan, manifest: Manifest) -> int:
     return max((1_000 * it[1].wait_s for it in found if it is not None), default=0)
 
 
-def _bound(action: GuardedAction, manifest: Manifest) -> tuple[ServiceSpec, CommandTrigger] | None:
+def _bound(action: Repair, manifest: Manifest) -> tuple[ServiceSpec, CommandTrigger] | None:
     """Return the service and the trigger of a command, or None if the fleet has no such command."""
     spec = manifest.spec(action.service)
     if spec is None or not isinstance(action, RunCommand):
@@ -165,7 +165,7 @@ def _has_run(name: str, view: IncidentView) -> bool:
     return any(isinstance(it, RunCommand) and it.name == name for it in actions)
 
 
-def _hypothesis(action: GuardedAction, view: IncidentView) -> Hypothesis:
+def _hypothesis(action: Repair, view: IncidentView) -> Hypothesis:
     bound = _bound(action, view.machine.manifest)
     found = _findings(*bound, view) if bound is not None else []
     fault = found[0].check.fault if found else FaultKind.ERRORS

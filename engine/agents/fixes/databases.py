@@ -54,6 +54,7 @@ class DatabaseRemedy(Remedy):
     """Cancels a query before it ends a session, and touches only the session or client at fault."""
 
     actions = (StopQuery, CloseIdleConnections)
+    requirement = "that the session blocks others or holds the connections"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the actions for the sessions and clients at fault in the suspected database."""
@@ -65,7 +66,7 @@ class DatabaseRemedy(Remedy):
             if self.assess(action, hypothesis, view) is AssessmentVerdict.ACCEPT
         ]
 
-    def steps(self, action: GuardedAction, view: IncidentView) -> tuple[GuardedAction, ...]:
+    def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Cancel several queries of a client that uses up the connections, since one frees only one."""
         reading = reading_for(action, view.window, view.now_ms)
         if not isinstance(action, StopQuery) or reading is None or reading.is_lock:
@@ -74,7 +75,7 @@ class DatabaseRemedy(Remedy):
         return tuple(StopQuery(action.service, it) for it in queries)
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept only the least destructive action on a target that this agent's readings blame."""
         if not isinstance(action, _Action) or hypothesis.service != action.service:
@@ -88,7 +89,7 @@ class DatabaseRemedy(Remedy):
             return AssessmentVerdict.REJECT
         return AssessmentVerdict.ABSTAIN if target.is_early else AssessmentVerdict.ACCEPT
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the target is no longer at fault, or the action no longer fits its state."""
         if not isinstance(action, _Action):
             return False

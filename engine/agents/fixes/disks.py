@@ -22,6 +22,7 @@ class DiskRemedy(Remedy):
     """Frees space on the filesystem that opened or explains an incident, and on no other."""
 
     actions = (FreeDiskSpace,)
+    requirement = "a filling disk with these expendable files"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the first deletion for each filesystem of the incident."""
@@ -31,21 +32,19 @@ class DiskRemedy(Remedy):
             for it in _deletions(finding, view.machine.manifest)[:1]
         ]
 
-    def steps(self, action: GuardedAction, view: IncidentView) -> tuple[GuardedAction, ...]:
+    def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Return one deletion for each category that is needed to free enough space."""
         plans = (_deletions(it, view.machine.manifest) for it in _at_fault(view))
         found = next((it for it in plans if action in it), (action,))
         return found[: view.machine.law.catalogue.most_actions]
 
-    def explain(
-        self, action: GuardedAction, suspected: Hypothesis, view: IncidentView
-    ) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that the service's filesystem is used up."""
         evidence = suspected.evidence if suspected.service == action.service else ()
         return Hypothesis(action.service, FULL.fault, suspected.probability_permille, evidence)
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept only a deletion that this agent's own report lists for a filesystem of the incident."""
         found = _at_fault(view)
@@ -55,7 +54,7 @@ class DiskRemedy(Remedy):
         is_known = found or view.cause is not None
         return AssessmentVerdict.REJECT if is_known else AssessmentVerdict.ABSTAIN
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the filesystem now has another listing, or none."""
         if not isinstance(action, FreeDiskSpace):
             return False

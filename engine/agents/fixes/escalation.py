@@ -1,6 +1,7 @@
 """The decision to escalate a suspected fault because no permitted action fixes it. No I/O."""
 
-from engine.agents.fixes.repair_planning import has_own_symptoms, plan
+from engine.agents.fixes.processes import has_own_symptoms
+from engine.agents.fixes.repair_planning import plan
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import FaultKind, Hypothesis, RestartService

@@ -12,7 +12,7 @@ from engine.agents.fixes.certificates import certificate_actions
 from engine.agents.fixes.changes import RevertRemedy
 from engine.agents.fixes.databases import session_actions
 from engine.agents.fixes.disks import disk_actions
-from engine.agents.fixes.repair_planning import SHED_S, rollback_actions
+from engine.agents.fixes.processes import SHED_S, rollback_actions
 from engine.agents.fixes.replicas import replica_actions
 from engine.agents.fixes.stopped import StartRemedy
 from engine.consensus.cluster import action_catalogue

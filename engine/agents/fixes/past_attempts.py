@@ -5,7 +5,8 @@ from collections.abc import Collection, Iterator
 from itertools import pairwise
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.state_machine import Attempt, IncidentLifecycleState
+from engine.consensus.state_machine import Attempt, IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.service_changes import find_change
 from engine.core.types import (
     GuardedAction,
     InstanceId,
@@ -51,6 +52,30 @@ def exhausted_actions(
         (action.service, tag_of(action)) for attempt in former for action in _not_done(attempt)
     )
     return frozenset(done | {it for it, times in failed.items() if times >= MAX_TRIES})
+
+
+def rejected_actions(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine
+) -> frozenset[tuple[ServiceName, str]]:
+    """Return the actions whose plans an operator has rejected, except an undo that was requested since."""
+    rejected = machine.follow_up_of(incident.key).rejected
+    proposals = (
+        (it for attempt in incident.attempts for it in attempt.proposals.values())
+        if rejected
+        else ()
+    )
+    return frozenset(
+        (action.service, tag_of(action))
+        for it in proposals
+        if it.digest in rejected
+        and _requested_at(it.plan.actions[0], machine) <= rejected[it.digest]
+        for action in it.plan.actions
+    )
+
+
+def _requested_at(action: Repair, machine: IncidentStateMachine) -> int:
+    change = find_change(machine, action.change) if isinstance(action, RevertChange) else None
+    return change.revert_requested_at if change is not None else 0
 
 
 def _was_successful_request(attempt: Attempt) -> bool:

@@ -2,12 +2,17 @@
 
 from engine.agents.detect import detection
 from engine.core.types import (
+    Hypothesis,
     RemediationPlan,
     RestartService,
     RollBack,
     SignalKind,
 )
 from engine.diagnosis.direct_causes import DirectCause
+from engine.diagnosis.timing import (
+    METRICS_WAIT_MS,
+)
+from engine.diagnosis.waits import SYMPTOM_ONLY_KINDS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.finding_anomalies import VISITORS
 from engine.telemetry.sliding_window import SlidingWindow
@@ -54,3 +59,27 @@ def rests_on_few_clients(window: SlidingWindow, plan: RemediationPlan, now_ms: i
         and it.signal.kind not in _CLIENT_MADE_KINDS
         for it in detection.fast_anomalies(window, manifest, now_ms)
     )
+
+
+def is_restart_premature(
+    plan: RemediationPlan, window: SlidingWindow, opened_ms: int, now_ms: int
+) -> bool:
+    """Check whether a restart should wait, because the fault may still turn out to be in the network.
+
+    The service's own metrics tell the two cases apart, and each agent scrapes them at a different time.
+    """
+    return (
+        plan.hypothesis.kind in SYMPTOM_ONLY_KINDS
+        and all(isinstance(action, RestartService) for action in plan.actions)
+        and now_ms - opened_ms < METRICS_WAIT_MS
+        and not has_fresh_metrics(window, plan.hypothesis, opened_ms)
+    )
+
+
+def has_fresh_metrics(window: SlidingWindow, suspected: Hypothesis, since_ms: int) -> bool:
+    """Check whether the suspected service's metrics were scraped since ``since_ms``.
+
+    Also return True if the service exposes no metrics.
+    """
+    said = window.said(suspected.service)
+    return said is None or said.at_ms >= since_ms

@@ -8,6 +8,7 @@ from engine.agents.fixes.disks import DiskRemedy
 from engine.agents.fixes.remedy import Remedy
 from engine.agents.fixes.replicas import ReplicaRemedy
 from engine.agents.fixes.stopped import StartRemedy
+from engine.agents.fixes.workers import WorkerRemedy
 
 REMEDIES: tuple[Remedy, ...] = (
     CommandRemedy(),
@@ -17,5 +18,9 @@ REMEDIES: tuple[Remedy, ...] = (
     DiskRemedy(),
     StartRemedy(),
     ReplicaRemedy(),
+    WorkerRemedy(),
 )
-"""The remedies in the order in which they are tried: the user's own, then the least destructive."""
+"""The guarded remedies in the order in which they are tried: the user's own, then the least destructive.
+
+``PROCESS_REMEDIES`` in ``engine.agents.fixes.processes`` come after them.
+"""

@@ -1,14 +1,35 @@
-"""The interface of a remedy: the agents' rules for one family of guarded actions. No I/O."""
+"""The interface of a remedy: the agents' rules for one family of actions. No I/O."""
 
 from abc import ABC, abstractmethod
-from typing import NamedTuple
+from collections.abc import Sequence
+from enum import Enum
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
+from engine.agents.fixes.past_attempts import restarted_services, was_tried
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.core.types import AssessmentVerdict, GuardedAction, Hypothesis
-from engine.diagnosis.direct_causes import DirectCause
+from engine.core.types import AssessmentVerdict, Hypothesis, RemediationPlan, Repair
+from engine.diagnosis.collection import collect_evidence, collect_ranking
+from engine.diagnosis.decision import decide
+from engine.diagnosis.direct_causes import DirectCause, Outage
+from engine.diagnosis.model import Decision
+from engine.diagnosis.scope import initial_services
 from engine.telemetry.sliding_window import SlidingWindow
+
+
+class Readings(Protocol):
+    """An agent's telemetry at one time."""
+
+    @property
+    def window(self) -> SlidingWindow:
+        """The agent's own telemetry."""
+        ...
+
+    @property
+    def now_ms(self) -> int:
+        """The current Unix time."""
+        ...
 
 
 class IncidentView(NamedTuple):
@@ -21,16 +42,44 @@ class IncidentView(NamedTuple):
     cause: DirectCause | None
     """The finding that explains the incident, in this agent's opinion."""
     now_ms: int
+    decision: Decision | None = None
+    """The agent's current diagnosis. A caller without a planner may leave it out."""
+
+    def diagnosis(self, *, is_ranked: bool = False) -> Decision:
+        """Return ``decision``, or else diagnose now: with a new ranking of the services if ``is_ranked``."""
+        if self.decision is not None:
+            return self.decision
+        incident, machine, window = self.incident, self.machine, self.window
+        outage = Outage(initial_services(incident, machine.manifest), self.now_ms)
+        evidence = collect_evidence(incident, machine, window, outage, self.now_ms)
+        if is_ranked:
+            ranking = collect_ranking(
+                incident, machine, window, evidence, replaced=restarted_services(incident)
+            )
+            evidence = replace(evidence, ranking=ranking)
+        return decide(evidence)
+
+
+class Screening(Enum):
+    """What the planner does with a plan that the catalogue permits."""
+
+    PROPOSE = "propose"
+    SKIP = "skip"
+    """Try the next action."""
+    STOP = "stop"
+    """Propose nothing now, because a less fitting action must not take this one's place."""
 
 
 class Remedy(ABC):
-    """Proposes guarded actions of some types, and assesses those that other agents propose."""
+    """Proposes actions of some types, and assesses those that other agents propose."""
 
-    actions: tuple[type[GuardedAction], ...]
+    actions: tuple[type[Repair], ...]
     """The types of action for which this remedy is responsible."""
+    requirement: str = "the fault that the action removes"
+    """What an agent's readings must show. It completes the reason for a vote."""
 
     @abstractmethod
-    def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
+    def propose(self, hypothesis: Hypothesis, view: IncidentView) -> Sequence[Repair]:
         """Return the actions that would fix the hypothesis's fault, least destructive first.
 
         The hypothesis names no service if a finding about a whole machine explains the incident.
@@ -38,12 +87,12 @@ class Remedy(ABC):
 
     @abstractmethod
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Judge an action by this agent's own readings. Abstain while those are missing or old."""
 
     @abstractmethod
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether current readings show that the action's target has changed or gone."""
 
     def suspect(self, view: IncidentView) -> Hypothesis | None:
@@ -57,12 +106,25 @@ class Remedy(ABC):
         """
         return False
 
-    def steps(self, action: GuardedAction, view: IncidentView) -> tuple[GuardedAction, ...]:
+    def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Return all actions of the plan that begins with ``action``. Each is assessed separately."""
         return (action,)
 
-    def explain(
-        self, action: GuardedAction, suspected: Hypothesis, view: IncidentView
-    ) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that the plan states. It must name the action's service."""
         return replace(suspected, service=action.service)
+
+    def screen(self, plan: RemediationPlan, view: IncidentView) -> Screening:
+        """Decide whether ``plan`` may be proposed. It must be untried, and no deployment may hold it."""
+        is_held = any(is_on_hold(it, view.window) for it in plan.actions)
+        return (
+            Screening.SKIP
+            if is_held or was_tried(plan.actions[0], view.incident)
+            else Screening.PROPOSE
+        )
+
+
+def is_on_hold(action: Repair, window: SlidingWindow) -> bool:
+    """Check whether a deployment or a package upgrade forbids actions on the action's service."""
+    observed = window.life(action.service)
+    return observed is not None and bool(observed.life.hold)

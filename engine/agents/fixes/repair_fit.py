@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from types import MappingProxyType
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.core.types import FaultKind, Hypothesis, Repair, RollBack
-from engine.telemetry.known_causes import cause_in
+from engine.core.types import CitationKind, FaultKind, Hypothesis, Repair, RollBack
+from engine.diagnosis.citations import cited_id
 
 _FIXED_BY_RESTART = frozenset(
     {
@@ -52,6 +52,6 @@ def fixes_hypothesis(action: Repair, hypothesis: Hypothesis) -> bool:
     A rollback fixes an exhausted resource only if the evidence shows one that a release can leak.
     """
     is_leak = hypothesis.kind is FaultKind.USED_UP and any(
-        cause_in(it.template) in _LEAKS for it in hypothesis.evidence
+        cited_id(it, CitationKind.LOG) in _LEAKS for it in hypothesis.evidence
     )
     return is_remedy_for(action, hypothesis.kind) or (is_leak and isinstance(action, RollBack))

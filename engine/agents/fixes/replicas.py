@@ -13,6 +13,7 @@ from engine.core.types import (
     GuardedAction,
     Hypothesis,
     OutcomeKind,
+    Repair,
     RestartReplica,
     ServiceName,
 )
@@ -23,6 +24,7 @@ class ReplicaRemedy(Remedy):
     """Acts on the only failing replica of a service, so that the healthy ones keep serving."""
 
     actions = (RestartReplica, DrainReplica)
+    requirement = "that this one replica fails"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return a restart of the failing replica, or its drain if a restart has not helped."""
@@ -40,7 +42,7 @@ class ReplicaRemedy(Remedy):
         ]
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept an action only on a failing replica whose service's other replicas are healthy."""
         if not isinstance(action, RestartReplica | DrainReplica):
@@ -62,7 +64,7 @@ class ReplicaRemedy(Remedy):
         )
         return AssessmentVerdict.REJECT if is_wrong else AssessmentVerdict.ACCEPT
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the replica has recovered or was restarted, or the service has changed."""
         status = window.status(action.service)
         if status is None or not window.knows_status(action.service, now_ms):

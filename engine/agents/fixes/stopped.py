@@ -2,7 +2,7 @@
 
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.core.lifecycle import START_TIME_TOLERANCE_MS
-from engine.core.types import AssessmentVerdict, GuardedAction, Hypothesis, StartService
+from engine.core.types import AssessmentVerdict, GuardedAction, Hypothesis, Repair, StartService
 from engine.symptoms.stopped_services import is_forgotten, manual_stop_ms
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -11,6 +11,7 @@ class StartRemedy(Remedy):
     """Starts the suspected service if a person stopped it and others have failed since."""
 
     actions = (StartService,)
+    requirement = "that the service was stopped and that others fail without it"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the start of the suspected service, if it was forgotten."""
@@ -22,7 +23,7 @@ class StartRemedy(Remedy):
         return [action] if is_due else []
 
     def assess(
-        self, action: GuardedAction, hypothesis: Hypothesis, view: IncidentView
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept a start only if this agent sees the same stop, and failures that began with it."""
         service, window = action.service, view.window
@@ -34,7 +35,7 @@ class StartRemedy(Remedy):
         is_needed = is_forgotten(window, service, view.now_ms)
         return AssessmentVerdict.ACCEPT if is_needed else AssessmentVerdict.ABSTAIN
 
-    def is_outdated(self, action: GuardedAction, window: SlidingWindow, now_ms: int) -> bool:
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the stop that the action names has ended."""
         if not isinstance(action, StartService) or not window.knows_status(action.service, now_ms):
             return False

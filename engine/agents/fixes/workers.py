@@ -1,8 +1,10 @@
 """Proposes and assesses the restart of a worker that has stopped taking jobs. No I/O."""
 
-from engine.agents.diagnose.finding_diagnosis import SUSPECTED_PERMILLE, with_direct_cause
+from collections.abc import Iterator
+
 from engine.agents.fixes.past_attempts import exhausted_actions
-from engine.agents.fixes.remedy import IncidentView
+from engine.agents.fixes.remedy import IncidentView, Remedy
+from engine.agents.fixes.selection import first_plan
 from engine.checks.datastores.queues import BUSY_CONSUMER, stalled_worker
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
@@ -14,8 +16,9 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
-from engine.diagnosis.direct_causes import SETTLE_MS
+from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, finding_hypothesis
 from engine.diagnosis.scope import initial_services
+from engine.diagnosis.timing import SETTLE_MS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.suppression import is_stopped, restart_block_reason
 from engine.telemetry.check_results import TrackedFinding
@@ -28,24 +31,70 @@ FIRST_JOB_MS = 45_000
 _PROBLEM_LEVELS = ("warning", "error", "critical")
 
 
+class WorkerRemedy(Remedy):
+    """Restarts the incident's stuck worker, once."""
+
+    actions = (RestartService,)
+    requirement = "an idle worker whose queue has stalled for no reason outside it"
+
+    def suspect(self, view: IncidentView) -> Hypothesis | None:
+        """Return the stuck worker, because a stalled queue needs no other diagnosis."""
+        return next((_hypothesis(it.service, view) for it in _restarts(view)), None)
+
+    def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[Repair]:
+        """Return the restart of each stuck worker."""
+        return list(_restarts(view))
+
+    def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
+        """Return the hypothesis of the stalled queue."""
+        return _hypothesis(action.service, view)
+
+    def assess(
+        self, action: Repair, hypothesis: Hypothesis, view: IncidentView
+    ) -> AssessmentVerdict:
+        """Accept a restart only of an idle worker whose queue has stalled for no reason outside it."""
+        return assess(action, view)
+
+    def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
+        """Check whether the worker has been restarted, or is no longer reported as stuck."""
+        return is_outdated(action, window, now_ms)
+
+    def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
+        """Check whether a stall is so new that a check may still find its cause in a dependency."""
+        return is_pending(view)
+
+
 def plan(view: IncidentView) -> RemediationPlan | None:
-    """Return a plan that restarts the incident's stuck worker, or None. It is restarted only once."""
-    window, machine = view.window, view.machine
+    """Return a plan that restarts the incident's stuck worker, or None."""
+    remedy, machine = WorkerRemedy(), view.machine
+    return first_plan(
+        [remedy],
+        filter(None, [remedy.suspect(view)]),
+        view,
+        machine.manifest,
+        machine.law.catalogue,
+    )
+
+
+def _restarts(view: IncidentView) -> Iterator[RestartService]:
+    window = view.window
     for finding in window.checks.critical(view.now_ms):
         worker = _worker_of(finding)
         status = window.status(worker) if worker else None
         if status is None or status.generation is None:
             continue
         action = RestartService(worker, status.generation)
-        if (worker, action_catalogue.tag_of(action)) in exhausted_actions(view.incident, window):
-            continue
-        if assess(action, view) is AssessmentVerdict.ACCEPT:
-            suspected = Hypothesis(worker, FaultKind.BACKLOG, SUSPECTED_PERMILLE, ())
-            hypothesis = with_direct_cause((suspected,), view.cause)[0]
-            return action_catalogue.plan(
-                (action,), hypothesis, machine.manifest, view.now_ms, machine.law.catalogue
-            )
-    return None
+        is_untried = (worker, action_catalogue.tag_of(action)) not in exhausted_actions(
+            view.incident, window
+        )
+        if is_untried and assess(action, view) is AssessmentVerdict.ACCEPT:
+            yield action
+
+
+def _hypothesis(worker: ServiceName, view: IncidentView) -> Hypothesis:
+    if view.cause is not None and view.cause.service:
+        return finding_hypothesis(view.cause)
+    return Hypothesis(worker, FaultKind.BACKLOG, SUSPECTED_PERMILLE, ())
 
 
 def is_pending(view: IncidentView) -> bool:

@@ -10,8 +10,8 @@ import msgspec
 
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import ImpactMeasured, IncidentKey, ServiceName
-from engine.diagnosis.direct_causes import LEAD_MS
 from engine.diagnosis.scope import IncidentScope, causes_of
+from engine.diagnosis.timing import LEAD_MS
 from engine.telemetry.request_counts import RequestStep
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from engine.agents.diagnose.incident_findings import MAX_DETECTION_MS, IncidentFindings
+from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
 from engine.agents.verify.shifted_baselines import (
     is_route_relearned,
@@ -16,6 +16,7 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.core.types import IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, is_user_facing, other_scopes, scope_of
+from engine.diagnosis.timing import MAX_DETECTION_MS
 from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.sustained_anomalies import onsets_ms

@@ -1,11 +1,9 @@
 """An agent's vote on a repair plan: checks common to all agents, then those of its role. No I/O."""
 
 from engine.agents.detect import detection
-from engine.agents.diagnose.finding_diagnosis import with_direct_cause
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.changes import justifies_rollback
-from engine.agents.fixes.past_attempts import restarted_services
 from engine.agents.fixes.plan_doubts import ignores_doubt
 from engine.agents.fixes.plan_limits import is_futile, rests_on_few_clients
 from engine.agents.fixes.remedy import IncidentView
@@ -15,9 +13,10 @@ from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.agents.vote.firsthand import is_relayed_only
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
-from engine.diagnosis import service_ranking as diagnosis
 from engine.diagnosis.direct_causes import DirectCause
-from engine.diagnosis.scope import suspects
+from engine.diagnosis.hypotheses import hypotheses_of
+from engine.diagnosis.model import Decision
+from engine.diagnosis.service_ranking import Diagnosis
 from engine.symptoms.data_loss import loses_unsaved_data
 from engine.symptoms.full_databases import restarts_full_database
 from engine.symptoms.suppression import is_plan_blocked
@@ -32,32 +31,49 @@ def assess_plan(
     window: SlidingWindow,
     now_ms: int,
     cause: DirectCause | None = None,
+    decision: Decision | None = None,
 ) -> PlanJudgement:
     """Return an agent's vote on a repair plan, based on its role and its recent telemetry.
 
-    ``cause`` is the finding that explains the incident, if this agent knows one.
+    ``cause`` is the finding that explains the incident, if this agent knows one, and ``decision`` is
+    the agent's whole diagnosis.
     """
+    view = IncidentView(incident, council, window, cause, now_ms, decision)
     if not has_valid_expiry(plan, council, now_ms, incident):
-        return PlanJudgement(AssessmentVerdict.REJECT, 0)
-    if ignores_doubt(plan, IncidentView(incident, council, window, cause, now_ms)):
-        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            0,
+            reason="the plan has expired, or would stay valid for longer than the policy allows",
+        )
+    if ignores_doubt(plan, view):
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            0,
+            reason="the fault may lie outside the target, and the plan does not ask for approval",
+        )
     if guarded.is_guarded(plan):
-        judgement = guarded.assess(plan, IncidentView(incident, council, window, cause, now_ms))
+        judgement = guarded.assess(plan, view)
         return _unless_relayed(judgement, plan, council, window, now_ms, incident)
     if is_futile(plan, cause) or any(
         restarts_full_database(it, window, now_ms) for it in plan.actions
     ):
-        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT, 0, reason="a finding shows that the plan cannot help"
+        )
     told = reject_if_operator_needed(window, plan, now_ms)
     if told is not None:
         return told
     if is_plan_blocked(window, plan, now_ms):
         # Abstain, because agents learn at different times that an orchestrator has given up.
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
-    if justifies_rollback(plan, IncidentView(incident, council, window, cause, now_ms)):
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN,
+            0,
+            reason="the target is starting, is being deployed or is being restarted by its orchestrator",
+        )
+    if justifies_rollback(plan, view):
         # The verdict replaces each role's own signs of a bad release, which miss a single route.
         role = AgentRole.RESOLUTION
-    judgement = _by_role(role, plan, incident, council, window, now_ms, cause)
+    judgement = _by_role(role, plan, view)
     # These roles abstain for want of call counts or log lines, which a check makes unnecessary.
     is_uninformed = role in (AgentRole.PREDICTION, AgentRole.COMMUNICATION) and not window.is_stale(
         now_ms
@@ -67,7 +83,12 @@ def assess_plan(
         and judgement.verdict is AssessmentVerdict.ABSTAIN
         and _fixes_confirmed(plan, cause)
     ):
-        judgement = PlanJudgement(AssessmentVerdict.ACCEPT, 900, plan.hypothesis.evidence[:1])
+        judgement = PlanJudgement(
+            AssessmentVerdict.ACCEPT,
+            900,
+            plan.hypothesis.evidence[:1],
+            reason="a check has confirmed the fault that the plan fixes",
+        )
     return _unless_relayed(judgement, plan, council, window, now_ms, incident)
 
 
@@ -83,7 +104,11 @@ def _unless_relayed(
     if judgement.verdict is AssessmentVerdict.ACCEPT and rests_on_relayed(
         plan, council, window, now_ms, incident
     ):
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN,
+            0,
+            reason="its evidence is too weak or indirect for a fix without approval",
+        )
     return judgement
 
 
@@ -99,30 +124,18 @@ def _fixes_confirmed(plan: RemediationPlan, cause: DirectCause | None) -> bool:
     )
 
 
-def _by_role(
-    role: AgentRole,
-    plan: RemediationPlan,
-    incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
-    window: SlidingWindow,
-    now_ms: int,
-    cause: DirectCause | None,
-) -> PlanJudgement:
+def _by_role(role: AgentRole, plan: RemediationPlan, view: IncidentView) -> PlanJudgement:
     """Assess the plan with the checks specific to ``role``. Each of the five roles has its own."""
     if role is AgentRole.DIAGNOSIS:
-        among = suspects(incident, council.open_incidents, council.manifest)
-        found = diagnosis.rank(
-            window, council.manifest, now_ms, among, restarted_services(incident)
-        )
-        ranked = diagnosis.Diagnosis(with_direct_cause(found.hypotheses, cause))
-        return diagnosis_role.assess_against(ranked, window, plan, now_ms)
-    brain = {
+        own = Diagnosis(hypotheses_of(view.diagnosis(is_ranked=True)))
+        return diagnosis_role.assess_against(own, view.window, plan, view.now_ms)
+    assess = {
         AgentRole.DETECTION: detection.assess,
         AgentRole.PREDICTION: prediction.assess,
         AgentRole.RESOLUTION: repair_planning.assess,
         AgentRole.COMMUNICATION: communication.assess,
     }[role]
-    return brain(window, council.manifest, plan, now_ms)
+    return assess(view.window, view.machine.manifest, plan, view.now_ms)
 
 
 def rests_on_relayed(

@@ -16,6 +16,7 @@ from engine.agents.judgement import PlanJudgement, reject_plan
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
     AssessmentVerdict,
+    CitationKind,
     FaultKind,
     HypothesisEvidence,
     RemediationPlan,
@@ -26,10 +27,10 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.citations import cited_id
 from engine.symptoms.probe_evidence import gets_no_answer
 from engine.symptoms.service_internals import find_parameter, internal_state
 from engine.symptoms.symptom_location import failing_datastore
-from engine.telemetry.probe_failures import reason_in
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
 RECENT_MS = 10_000
@@ -54,18 +55,25 @@ def assess(
     """Assess whether the plan's hypothesis, evidence and actions agree with status and logs."""
     suspect = plan.hypothesis.service
     if not _is_coherent(plan, manifest):
-        return reject_plan(plan)
+        return reject_plan(
+            plan, reason="the plan's diagnosis, evidence and actions do not fit together"
+        )
     if window.is_stale(now_ms):
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0, reason="it has no current telemetry")
     inside = internal_state(window, suspect, now_ms)
     is_told = inside.is_full or bool(inside.named)
     if not _change_happened(plan, window) or (
         plan.hypothesis.kind is FaultKind.USED_UP and not is_told
     ):
-        return reject_plan(plan)
+        return reject_plan(
+            plan, reason="the change or the exhausted resource that the plan names does not exist"
+        )
     if _quotes_unknown_template(plan, window, now_ms):
         return PlanJudgement(
-            AssessmentVerdict.REJECT, 0, (_make_evidence(suspect, SignalKind.LOGS, -3_000),)
+            AssessmentVerdict.REJECT,
+            0,
+            (_make_evidence(suspect, SignalKind.LOGS, -3_000),),
+            reason="the plan quotes a log line that it has not seen",
         )
     return _assess_by_logs(window, manifest, plan, now_ms)
 
@@ -122,7 +130,7 @@ def _quotes_unknown_template(plan: RemediationPlan, window: SlidingWindow, now_m
         service = evidence.signal.service
         if evidence.signal.kind is SignalKind.EVENTS:
             continue  # Orchestrator events do not appear in logs.
-        if reason_in(evidence.template):
+        if cited_id(evidence, CitationKind.PROBE):
             continue  # The result of a check is in no log either.
         if not evidence.template or window.manifest.spec(service) is None:
             continue
@@ -143,14 +151,20 @@ def _assess_by_logs(
     silent_kind = kind in (FaultKind.CRASH, FaultKind.HANG) and not others_write
     if silent_kind and sum(count.count for count in lately) >= MIN_ACTIVE_LINES:
         return PlanJudgement(
-            AssessmentVerdict.REJECT, 100, (_make_evidence(suspect, SignalKind.LOGS, -3_000),)
+            AssessmentVerdict.REJECT,
+            100,
+            (_make_evidence(suspect, SignalKind.LOGS, -3_000),),
+            reason="the service still logs, so it has neither crashed nor hung",
         )
     blamed = _suspicious_callee(window, manifest, suspect, now_ms)
     if blamed is None and kind in INTERNAL_FAULT_KINDS:
         blamed = failing_datastore(window, suspect, now_ms)
     if blamed is not None:
         return PlanJudgement(
-            AssessmentVerdict.REJECT, 200, (_make_evidence(blamed, SignalKind.LOGS, -2_000),)
+            AssessmentVerdict.REJECT,
+            200,
+            (_make_evidence(blamed, SignalKind.LOGS, -2_000),),
+            reason="the logs point to a dependency",
         )
     speakers: tuple[ServiceName, ...] = (suspect,)
     if silent_kind or kind is FaultKind.UNREACHABLE or not window.logs(suspect, 0, now_ms):
@@ -162,7 +176,10 @@ def _assess_by_logs(
     if kind is FaultKind.UNREACHABLE and _errors(own_lines) >= MIN_ERROR_LINES:
         # A healthy service that is merely unreachable logs no errors of its own.
         return PlanJudgement(
-            AssessmentVerdict.REJECT, 200, (_make_evidence(suspect, SignalKind.LOGS, -2_000),)
+            AssessmentVerdict.REJECT,
+            200,
+            (_make_evidence(suspect, SignalKind.LOGS, -2_000),),
+            reason="the service logs errors of its own, so it is not merely unreachable",
         )
     evidence = []
     for service in speakers:
@@ -172,7 +189,10 @@ def _assess_by_logs(
             evidence.append(HypothesisEvidence(signal, 1_000, loud[0].template))
     if silent_kind and window.is_halted(suspect, now_ms):
         return PlanJudgement(
-            AssessmentVerdict.ACCEPT, 900, (_make_evidence(suspect, SignalKind.LIVENESS, 3_000),)
+            AssessmentVerdict.ACCEPT,
+            900,
+            (_make_evidence(suspect, SignalKind.LIVENESS, 3_000),),
+            reason="the process is halted",
         )
     if not evidence:
         if silent_kind and _is_down(window, suspect, now_ms):
@@ -180,11 +200,19 @@ def _assess_by_logs(
                 AssessmentVerdict.ACCEPT,
                 800,
                 (_make_evidence(suspect, SignalKind.LIVENESS, 3_000),),
+                reason="the service is down or does not respond",
             )
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN, 0, reason="the logs show nothing for or against the plan"
+        )
     own = evidence[0].signal.service == suspect
     score = 900 if own is not silent_kind else 800
-    return PlanJudgement(AssessmentVerdict.ACCEPT, score, tuple(evidence[:8]))
+    return PlanJudgement(
+        AssessmentVerdict.ACCEPT,
+        score,
+        tuple(evidence[:8]),
+        reason="the logs show the failures that the plan claims",
+    )
 
 
 def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

@@ -39,7 +39,9 @@ def assess_against(
 ) -> PlanJudgement:
     """Vote on a plan by whether ``diagnosis`` supports its target and its action."""
     if not diagnosis.hypotheses:
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN, 0, reason="its own diagnosis names no suspect"
+        )
     targets = {action.service for action in plan.actions}
     of_target = [h for h in diagnosis.hypotheses if h.service in targets]
     suspected = sum(h.probability_permille for h in of_target)
@@ -50,13 +52,30 @@ def assess_against(
     )
     best = diagnosis.hypotheses[0]
     if suspected >= 500 and mended * 2 >= suspected:
-        return PlanJudgement(AssessmentVerdict.ACCEPT, mended, of_target[0].evidence)
+        return PlanJudgement(
+            AssessmentVerdict.ACCEPT,
+            mended,
+            of_target[0].evidence,
+            reason="its own diagnosis names the target, and the action fixes that fault",
+        )
     if suspected >= 500 and mended * 5 <= suspected:
-        return PlanJudgement(AssessmentVerdict.REJECT, mended, of_target[0].evidence)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            mended,
+            of_target[0].evidence,
+            reason="its own diagnosis names the target, but the action does not fix that fault",
+        )
     elsewhere = sum(h.probability_permille for h in diagnosis.hypotheses) - suspected
     if elsewhere >= 700:
-        return PlanJudgement(AssessmentVerdict.REJECT, suspected, best.evidence)
-    return PlanJudgement(AssessmentVerdict.ABSTAIN, suspected)
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            suspected,
+            best.evidence,
+            reason="its own diagnosis names another service",
+        )
+    return PlanJudgement(
+        AssessmentVerdict.ABSTAIN, suspected, reason="its own diagnosis is not certain enough"
+    )
 
 
 def _is_remedy(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:

@@ -69,32 +69,64 @@ def assess(
     """Vote on a plan by whether it is needed (the fault will not go away by itself) and in time."""
     signal = SignalId(plan.hypothesis.service, SignalKind.ERRORS)
     if plan.not_after_ms - now_ms < MIN_TIME_LEFT_MS:
-        return PlanJudgement(AssessmentVerdict.REJECT, 0, (HypothesisEvidence(signal, -5_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            0,
+            (HypothesisEvidence(signal, -5_000),),
+            reason="the plan expires before it could run",
+        )
     if plan.hypothesis.kind is FaultKind.LEAK:
         return _assess_leak(window, plan.hypothesis.service, now_ms)
     if plan.hypothesis.kind is FaultKind.OVERLOADED and not _load_has_grown(
         window, plan.hypothesis.service, now_ms
     ):
         signal = SignalId(plan.hypothesis.service, SignalKind.TRAFFIC)
-        return PlanJudgement(AssessmentVerdict.REJECT, 50, (HypothesisEvidence(signal, -3_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            50,
+            (HypothesisEvidence(signal, -3_000),),
+            reason="the service's load has not grown",
+        )
     suspect = plan.hypothesis.service
     if window.is_halted(suspect, now_ms) or has_failing_replica(window, suspect, now_ms):
         # Only another signal resumes a halted process, and Docker replaces no replica.
         alive = SignalId(plan.hypothesis.service, SignalKind.LIVENESS)
-        return PlanJudgement(AssessmentVerdict.ACCEPT, 950, (HypothesisEvidence(alive, 3_000),))
+        return PlanJudgement(
+            AssessmentVerdict.ACCEPT,
+            950,
+            (HypothesisEvidence(alive, 3_000),),
+            reason="a halted process or a failed replica does not recover by itself",
+        )
     if _onset_contradicts_plan(plan, window, now_ms):
         changed = SignalId(plan.hypothesis.service, claimed_signal(plan))
-        return PlanJudgement(AssessmentVerdict.REJECT, 100, (HypothesisEvidence(changed, -3_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            100,
+            (HypothesisEvidence(changed, -3_000),),
+            reason="the time at which the failure began does not fit the plan",
+        )
     heals = expects_recovery(window, manifest, plan.hypothesis.service, now_ms)
     if heals is None:
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN,
+            0,
+            reason="it cannot tell whether the service recovers by itself",
+        )
     if heals:
-        return PlanJudgement(AssessmentVerdict.REJECT, 100, (HypothesisEvidence(signal, -3_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT,
+            100,
+            (HypothesisEvidence(signal, -3_000),),
+            reason="the service is recovering by itself",
+        )
     gone = window.dead_for(plan.hypothesis.service, now_ms)[0] >= 2
     if gone or gets_no_answer(window, plan.hypothesis.service, now_ms):
         signal = SignalId(plan.hypothesis.service, SignalKind.LIVENESS)
     return PlanJudgement(
-        AssessmentVerdict.ACCEPT, 950 if gone else 800, (HypothesisEvidence(signal, 3_000),)
+        AssessmentVerdict.ACCEPT,
+        950 if gone else 800,
+        (HypothesisEvidence(signal, 3_000),),
+        reason="the service is not recovering by itself",
     )
 
 
@@ -131,11 +163,18 @@ def _assess_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Pl
         if forecast.signal.service == service and forecast.crosses_at_ms - now_ms <= HORIZON_MS
     ]
     if not near:
-        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+        return PlanJudgement(
+            AssessmentVerdict.ABSTAIN, 0, reason="it forecasts no exhausted resource"
+        )
     evidence = tuple(
         HypothesisEvidence(forecast.signal, 5 * FORECAST_PERMILLE) for forecast in near[:8]
     )
-    return PlanJudgement(AssessmentVerdict.ACCEPT, FORECAST_PERMILLE, evidence)
+    return PlanJudgement(
+        AssessmentVerdict.ACCEPT,
+        FORECAST_PERMILLE,
+        evidence,
+        reason="it forecasts the same exhausted resource",
+    )
 
 
 def _load_has_grown(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

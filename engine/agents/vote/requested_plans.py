@@ -9,19 +9,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.diagnose.finding_diagnosis import with_direct_cause
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.manual_actions import missing_readings, no_hypothesis, safety_objection
-from engine.agents.fixes.past_attempts import restarted_services
+from engine.agents.fixes.processes import MIN_PERMILLE
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.fixes.repair_fit import fixes_hypothesis
-from engine.agents.fixes.repair_planning import MIN_PERMILLE
 from engine.agents.judgement import PlanJudgement
 from engine.agents.vote.assessment import assess_plan, has_valid_expiry
 from engine.consensus.state_machine.state import PlanRequest
 from engine.core.types import AgentRole, AssessmentVerdict, Hypothesis, ServiceName
-from engine.diagnosis import service_ranking as diagnosis
-from engine.diagnosis.scope import suspects
+from engine.diagnosis.hypotheses import hypotheses_of
 
 
 class ExplainedVote(NamedTuple):
@@ -62,7 +59,7 @@ def _assess_need(role: AgentRole, request: PlanRequest, view: IncidentView) -> E
         if not all(it.service == service and fixes_hypothesis(it, own) for it in plan.actions):
             return _reject(f"the plan does not fix the fault in {service} ({own.kind})")
     judgement = assess_plan(
-        role, plan, view.incident, view.machine, view.window, view.now_ms, view.cause
+        role, plan, view.incident, view.machine, view.window, view.now_ms, view.cause, view.decision
     )
     reasons = {
         AssessmentVerdict.ACCEPT: f"the readings show a fault in {service} that the plan fixes",
@@ -74,13 +71,8 @@ def _assess_need(role: AgentRole, request: PlanRequest, view: IncidentView) -> E
 
 def _own_hypothesis(service: ServiceName, view: IncidentView) -> Hypothesis | None:
     """Return the most probable fault of ``service`` by this agent's diagnosis, or None."""
-    machine, incident = view.machine, view.incident
     # The scope includes the plan's target, but only the readings can make that a suspect.
-    among = suspects(incident, machine.open_incidents, machine.manifest)
-    found = diagnosis.rank(
-        view.window, machine.manifest, view.now_ms, among, restarted_services(incident)
-    )
-    ranked = with_direct_cause(found.hypotheses, view.cause)
+    ranked = hypotheses_of(view.diagnosis(is_ranked=True))
     likely = (it for it in ranked if it.probability_permille >= MIN_PERMILLE)
     return next((it for it in likely if it.service == service), None)
 

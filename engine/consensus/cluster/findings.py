@@ -574,24 +574,36 @@ def in_current_wording(words: str) -> str:
     return words
 
 
+def finding_in_text(words: str) -> OrchestratorFinding | None:
+    """Return the kind and the object of the finding that a text without a citation describes, or None."""
+    words = in_current_wording(words)
+    for kind, meaning in FINDING_EXPLANATIONS.items():
+        thing, phrase, _ = words.partition(f" {meaning.says}")
+        if phrase:
+            return OrchestratorFinding(kind, thing)
+    return None
+
+
 def explanation_for(words: str) -> FindingExplanation | None:
     """Return the explanation of the Kubernetes or Docker problem that the given text describes, or None."""
-    words = in_current_wording(words)
-    return next((it for it in FINDING_EXPLANATIONS.values() if f" {it.says}" in words), None)
+    found = finding_in_text(words)
+    return found.meaning if found is not None else None
 
 
-def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str:
-    """Return the suggested fix and command for the Kubernetes or Docker problem in the given text.
+def remedy_for_finding(
+    words: str | OrchestratorFinding, tool: str = "kubectl", undo: str = ""
+) -> str:
+    """Return the suggested fix and command for a Kubernetes or Docker problem, or for its text.
 
     Return an empty string if the text describes no known problem. ``tool`` is the command prefix
     that selects the object's namespace. ``undo`` is the command that rolls back the new release, if
     that release is at fault.
     """
-    words = in_current_wording(words)
-    meaning = explanation_for(words)
-    if meaning is None:
+    found = finding_in_text(words) if isinstance(words, str) else words
+    if found is None:
         return ""
-    kind, _, name = words.partition(f" {meaning.says}")[0].partition(" ")
+    meaning = found.meaning
+    kind, _, name = found.thing.partition(" ")
     kind = kind.lower()  # Keep the case of the name: container names may contain capitals.
     thing = f"{kind}/{name}" if name else kind
     command = meaning.command.format(kind=kind, name=name, thing=thing)

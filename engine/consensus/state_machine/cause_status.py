@@ -5,7 +5,12 @@ from typing import NamedTuple
 
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.core.types import FaultKind, Finding, Hypothesis, ServiceName
+from engine.core.types import FaultKind, Finding, Hypothesis, ServiceName, SignalKind
+
+_SLOWNESS_KINDS = frozenset(
+    {FaultKind.SLOW, FaultKind.HANG, FaultKind.OVERLOADED, FaultKind.UNREACHABLE, FaultKind.BACKLOG}
+)
+OVERLOAD_CHECK = "host.overloaded"
 
 
 class CauseStatus(StrEnum):
@@ -31,12 +36,29 @@ class IncidentCause(NamedTuple):
     """The diagnosis of ``service`` with its evidence. For a machine, that of the service that it affects."""
 
 
+def is_specific(hypothesis: Hypothesis) -> bool:
+    """Check whether ``hypothesis`` names a fault that a slow host does not produce by itself."""
+    if hypothesis.kind is FaultKind.ERRORS:
+        return any(it.signal.kind is SignalKind.LOGS and it.template for it in hypothesis.evidence)
+    return hypothesis.kind not in _SLOWNESS_KINDS
+
+
 def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> IncidentCause:
-    """Return the confirmed cause of ``incident``, or else the suspect of its last conclusive diagnosis."""
+    """Return the confirmed cause of ``incident``, or else the suspect of its last conclusive diagnosis.
+
+    An overloaded host never replaces a more specific suspect.
+    """
     diagnosed = incident.last_conclusive_diagnosis
     top = diagnosed.hypotheses[0] if diagnosed is not None else None
     cause = state.causes.get(incident.key)
-    if cause is not None and cause.confirmed is not None:
+    finding = cause.confirmed.finding if cause is not None and cause.confirmed is not None else None
+    is_displaced = (
+        finding is not None
+        and finding.check == OVERLOAD_CHECK
+        and top is not None
+        and is_specific(top)
+    )
+    if cause is not None and cause.confirmed is not None and not is_displaced:
         report = cause.confirmed.report
         same = top if top is not None and report.service in ("", top.service) else None
         return IncidentCause(

@@ -104,6 +104,7 @@ def return_to_operators(state: MachineState, incident: IncidentLifecycleState, w
         return
     request = state.current_request(incident)
     before = request.returns_to if request is not None else None
+    before = before or state.follow_up_of(incident.key).revised.get(incident.attempt.number)
     if IncidentStatus.TAKEN_OVER in (incident.status, before):
         incident.move(IncidentStatus.TAKEN_OVER)
         state.tell(str(incident.status), incident.key, note=why)
@@ -141,10 +142,11 @@ def apply_probe_result(docket: MachineState, operation: SloProbeReported) -> Non
 def next_attempt(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
     """Start another repair attempt, or escalate the incident if the attempt limit is reached.
 
-    After a requested plan, an incident that was with the operators goes back to them.
+    After a requested plan or a revised diagnosis, an incident that was with the operators goes back to them.
     """
     request = docket.current_request(incident)
-    if request is not None and not request.returns_to.is_automatic:
+    is_revised = incident.attempt.number in docket.follow_up_of(incident.key).revised
+    if is_revised or (request is not None and not request.returns_to.is_automatic):
         return_to_operators(docket, incident, why)
         return
     case = docket.cases.get(incident.key)
@@ -212,6 +214,7 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
         docket.executions.pop(key, None)
         docket.handling.pop(key, None)
         docket.probation.pop(key, None)
+        docket.follow_ups.pop(key, None)
     docket.tell("closed", incident.key, note=str(status))
 
 

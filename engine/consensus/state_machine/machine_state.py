@@ -22,6 +22,7 @@ from engine.consensus.state_machine.state import (
     Declaration,
     ExecutionState,
     FindingState,
+    FollowUp,
     IncidentExtension,
     IncidentHandling,
     IncidentLifecycleState,
@@ -68,6 +69,7 @@ LATER_FIELDS = {
     "attributes": (5, 0),
     "signed_approvals": (5, 0),
     "probation": (5, 0),
+    "follow_ups": (5, 0),
 }
 """The format and revision from which each later field is in digests and snapshots. Only append."""
 
@@ -154,6 +156,8 @@ class MachineState:
         """By the digest of an approval, the signed submission that the actuator needs as proof."""
         self.probation: dict[IncidentKey, IncidentSignature] = {}
         """The closed incidents whose fix has helped, but has not yet lasted long enough to earn trust."""
+        self.follow_ups: dict[IncidentKey, FollowUp] = {}
+        """The revised diagnoses and the rejected plans of each incident."""
         self.author = AuthorId("")
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""
@@ -207,6 +211,10 @@ class MachineState:
         """Return the incident's declaration, severities and requests, for reading only."""
         return self.handling.get(key) or IncidentHandling()
 
+    def follow_up_of(self, key: IncidentKey) -> FollowUp:
+        """Return the incident's revised diagnoses and rejected plans, for reading only."""
+        return self.follow_ups.get(key) or FollowUp()
+
     def declaration_of(self, key: IncidentKey) -> Declaration | None:
         """Return the operator's declaration of the incident, or None if the agents opened it."""
         return self.handling_of(key).declaration
@@ -248,15 +256,19 @@ class MachineState:
         return next((it for it in waiting if it.subject == subject), next(iter(suspecting), None))
 
     def always_asks(self, incident: IncidentLifecycleState) -> bool:
-        """Check whether the incident's plan needs approval because of a declaration or a request."""
+        """Check whether the incident's plan needs approval because people are already involved."""
         is_declared = self.declaration_of(incident.key) is not None
-        return is_declared or self.current_request(incident) is not None
+        return (
+            is_declared
+            or self.current_request(incident) is not None
+            or incident.key in self.follow_ups
+        )
 
     def mode(self, plan: RemediationPlan, incident: IncidentLifecycleState | None = None) -> Policy:
         """Return the automation mode that applies to ``plan`` now.
 
         An action that has never fixed its service needs approval if it has to earn trust first. So
-        does a requested plan, and any plan for a declared incident. Pass ``incident`` for a plan that
+        does a requested plan, and any plan after a declaration, an escalation or a rejection. Pass ``incident`` for a plan that
         is not proposed yet.
         """
         mode = self.law.mode(plan)

@@ -8,6 +8,7 @@ from engine.core.types import (
     CatalogueUpgraded,
     ChangeObserved,
     FaultKind,
+    HypothesisEvidence,
     RemediationPlan,
     RevertChange,
     RunCommand,
@@ -56,6 +57,7 @@ _SINCE: dict[object, int] = {
 """The format version that introduced each fault or signal kind that format 1 did not have."""
 ADDED_FIELDS: dict[type, dict[str, tuple[int, int]]] = {
     ChangeObserved: {"undo_risks": (5, 0)},
+    HypothesisEvidence: {"cites": (5, 0)},
     RemediationPlan: {"approval_reasons": (5, 0)},
     RevertChange: {"risks": (5, 0)},
 }

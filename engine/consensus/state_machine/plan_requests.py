@@ -166,9 +166,18 @@ def _start(state: MachineState, incident: IncidentLifecycleState, request: PlanR
 
 
 def apply_vote_reason(state: MachineState, operation: AssessmentExplained) -> None:
-    """Record an agent's reason for its vote on the requested plan of the current attempt."""
+    """Record an agent's reason for its vote on a plan of the current attempt.
+
+    For the agents' own plans, only the ledger holds the reason.
+    """
     incident = state.incident(operation.incident)
     request = state.current_request(incident)
+    if (
+        request is None
+        and state.keeps("follow_ups")
+        and operation.proposal in incident.attempt.proposals
+    ):
+        return
     if request is None or operation.proposal not in incident.attempt.proposals:
         raise OperationIgnored("no such requested plan in the current attempt")
     if state.author in request.reasons:

@@ -7,6 +7,12 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import authority
 from engine.consensus.state_machine.closing import begin_attempt, next_attempt
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.revisions import (
+    admit_revised_plan,
+    awaits_revised_plan,
+    begin_revision,
+    may_revise,
+)
 from engine.consensus.state_machine.service_changes import require_consistent_reverts
 from engine.consensus.state_machine.state import (
     Attempt,
@@ -35,24 +41,35 @@ _PLANNABLE = _DIAGNOSABLE | {IncidentStatus.PROPOSED}
 
 
 def apply_diagnosis(docket: MachineState, operation: IncidentDiagnosed) -> None:
-    """Record an agent's ranked hypotheses."""
+    """Record an agent's ranked hypotheses. Those for the next attempt revise an escalated incident."""
+    incident = docket.incident(operation.incident)
+    if operation.attempt == incident.attempt.number + 1 and may_revise(docket, incident):
+        require_role(docket, operation, incident.attempt)
+        _require_monitored(docket, operation)
+        begin_revision(docket, incident, operation)
+        return
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status not in _DIAGNOSABLE:
         raise OperationIgnored(f"the incident is {incident.status}")
     require_role(docket, operation, attempt)
     if docket.author in attempt.diagnoses:
         raise OperationIgnored("this agent has already submitted a diagnosis in this attempt")
-    named = (*operation.hypotheses, *operation.ruled_out)
-    if any(docket.manifest.spec(hypothesis.service) is None for hypothesis in named):
-        raise OperationIgnored("the diagnosis suspects a service that is not monitored")
+    _require_monitored(docket, operation)
     attempt.diagnoses[docket.author] = operation
     incident.move(IncidentStatus.DIAGNOSED)
+
+
+def _require_monitored(state: MachineState, operation: IncidentDiagnosed) -> None:
+    named = (*operation.hypotheses, *operation.ruled_out)
+    if any(state.manifest.spec(hypothesis.service) is None for hypothesis in named):
+        raise OperationIgnored("the diagnosis suspects a service that is not monitored")
 
 
 def apply_proposal(docket: MachineState, operation: PlanProposed) -> None:
     """Validate a proposed plan and put it to the vote."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
-    if incident.status not in _PLANNABLE:
+    is_revised = awaits_revised_plan(docket, incident)
+    if incident.status not in _PLANNABLE and not is_revised:
         raise OperationIgnored(f"the incident is {incident.status}")
     if docket.current_request(incident) is not None:
         raise OperationIgnored("the agents are voting on a requested plan")
@@ -69,6 +86,8 @@ def apply_proposal(docket: MachineState, operation: PlanProposed) -> None:
         raise OperationIgnored("the plan acts on a service that is in a maintenance window")
     require_consistent_reverts(docket, plan)
     require_not_repeated(docket, incident, plan)
+    if is_revised:
+        admit_revised_plan(docket, incident, plan)
     digest = proposal_digest(docket.author, operation)
     attempt.proposals[digest] = ProposalState(digest, docket.author, attempt.number, plan)
     incident.move(IncidentStatus.PROPOSED)
@@ -99,6 +118,9 @@ def apply_outdated_report(docket: MachineState, operation: PlanOutdated) -> None
         next_attempt(docket, incident, why)
         return
     case.renewed += 1
+    revised = docket.follow_up_of(incident.key).revised
+    if incident.attempt.number in revised:
+        revised[incident.attempt.number + 1] = revised[incident.attempt.number]
     begin_attempt(docket, incident, why)
 
 

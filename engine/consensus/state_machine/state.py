@@ -320,6 +320,15 @@ class IncidentHandling(msgspec.Struct):
         return next((it for it in self.requests if attempt and it.attempt == attempt), None)
 
 
+class FollowUp(msgspec.Struct):
+    """What happened in one incident after people became involved, from format 5 on."""
+
+    revised: dict[int, IncidentStatus] = {}
+    """The attempts that hold a revised diagnosis, each with the status that follows if its plan fails."""
+    rejected: dict[Digest, int] = {}
+    """The proposals that an operator has rejected, each with the sequence number of the rejection."""
+
+
 class FindingState(msgspec.Struct):
     """The agents' reports of one finding of a direct check."""
 

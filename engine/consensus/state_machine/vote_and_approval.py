@@ -15,6 +15,7 @@ from engine.consensus.state_machine.machine_state import (
 )
 from engine.consensus.state_machine.planning import action_digest
 from engine.consensus.state_machine.state import (
+    FollowUp,
     IncidentLifecycleState,
     IncidentStatus,
     ProposalState,
@@ -166,6 +167,9 @@ def apply_attempt_approval(state: MachineState, operation: AttemptApproved) -> N
 
 def _reject(state: MachineState, incident: IncidentLifecycleState, proposal: ProposalState) -> None:
     proposal.refused = True
+    if state.keeps("follow_ups") and state.current_request(incident) is None:
+        follow_up = state.follow_ups.setdefault(incident.key, FollowUp())
+        follow_up.rejected[proposal.digest] = state.sequence_number
     incident.move(IncidentStatus.PROPOSED)
     try_to_decide(state, incident, "an operator rejected the plan")
 

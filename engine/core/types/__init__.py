@@ -32,6 +32,8 @@ from engine.core.types.check_findings import (
 from engine.core.types.delegated_keys import ClientAuthorized, ClientScope, DeviceEnrolled
 from engine.core.types.evidence import (
     Anomaly,
+    Citation,
+    CitationKind,
     Hypothesis,
     HypothesisEvidence,
     InstanceId,
@@ -208,6 +210,8 @@ __all__ = [
     "ChangeKind",
     "ChangeObserved",
     "ChangeVerdict",
+    "Citation",
+    "CitationKind",
     "ClientAuthorized",
     "ClientScope",
     "CloseIdleConnections",

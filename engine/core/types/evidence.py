@@ -1,5 +1,9 @@
 """Value types for observations: signals, anomalies, evidence, hypotheses and process instances."""
 
+from enum import StrEnum
+
+import msgspec
+
 from engine.core.types.kinds import FaultKind, SignalKind, SourceKind
 from engine.core.types.names import Grown, ServiceName, Value
 
@@ -28,6 +32,31 @@ class Anomaly(Value, frozen=True):
     """Probability, in thousandths, that the signal really deviates from its baseline."""
 
 
+class CitationKind(StrEnum):
+    """The kinds of observation that evidence can cite, each with the meaning of its id."""
+
+    CHECK = "check"
+    """The id of a direct check."""
+    PROBE = "probe"
+    """The reason for which a probe or a health check failed."""
+    LOG = "log"
+    """The id of the known cause that the line reports, or empty."""
+    ORCHESTRATOR = "orchestrator"
+    """The kind of an orchestrator's finding."""
+    STOP = "stop"
+    """Somebody stopped the service. There is no id."""
+
+
+class Citation(Grown, frozen=True):
+    """What a piece of evidence is based on, so that no reader has to interpret its text."""
+
+    SINCE = 5
+    kind: CitationKind
+    id: str = ""
+    object: str = ""
+    """For an orchestrator's finding, the object at fault, such as ``Secret orders-key``."""
+
+
 class HypothesisEvidence(Value, frozen=True):
     """One piece of evidence for or against a suspected root cause: a metric, change or log template."""
 
@@ -36,6 +65,8 @@ class HypothesisEvidence(Value, frozen=True):
     """The signed change in the hypothesis's log-odds (natural logarithm), in thousandths."""
     template: str = ""
     """A log template with typed placeholders in place of every variable part; never a raw line."""
+    cites: Citation | msgspec.UnsetType = msgspec.UNSET
+    """From format 5 on. An unset field is not encoded, so earlier encodings stay canonical."""
 
 
 class Hypothesis(Value, frozen=True):

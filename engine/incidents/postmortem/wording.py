@@ -2,13 +2,21 @@
 
 from engine.changes.model import SHORT_ID_CHARS
 from engine.changes.verdicts.blame import cited_change
+from engine.checks.registry import CHECKS
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
-from engine.core.types import Anomaly, FaultKind, HypothesisEvidence, Repair, SignalKind
+from engine.core.types import (
+    Anomaly,
+    CitationKind,
+    FaultKind,
+    HypothesisEvidence,
+    Repair,
+    SignalKind,
+)
+from engine.diagnosis.citations import cited_id
 from engine.incidents.postmortem.model import RootCauseAnalysis
 from engine.notify.summary import model as account
 from engine.notify.summary.actions import completed_actions as completed_actions
-from engine.notify.summary.findings import CHECKS_BY_TITLE
 from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
 from engine.notify.summary.phrases import describe_action, describe_anomaly
 from engine.notify.summary.phrases import join_with_and as join_with_and
@@ -98,7 +106,7 @@ def describe_reason(evidence: HypothesisEvidence) -> str:
     signal = evidence.signal
     if change := cited_change(evidence):
         return f"the failure followed change {change.hex()[:SHORT_ID_CHARS]} of {signal.service}"
-    if check := CHECKS_BY_TITLE.get(evidence.template):
+    if check := CHECKS.get(cited_id(evidence, CitationKind.CHECK)):
         return f"the check {check.id} found the problem in {signal.service}"
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     if signal.kind is SignalKind.TRAFFIC and not signal.caller:

@@ -13,12 +13,16 @@ from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.agents.vote.firsthand import RELAYED_ONLY, is_relayed_only
 from engine.changes.verdicts.blame import cited_change
 from engine.consensus.cluster.approval_reasons import WAITS_FOR_PEER
-from engine.consensus.cluster.findings import in_current_wording, remedy_for_finding
+from engine.consensus.cluster.findings import (
+    OrchestratorFinding,
+    remedy_for_finding,
+)
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
+from engine.diagnosis.citations import cited_finding
 from engine.incidents.views.blockers import blocking_reason, not_done_because
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.failed_restarts import failed_restart_advice
@@ -361,19 +365,21 @@ def _by_orchestrator(
 
     Return None if the evidence for the most likely cause includes no such report.
     """
-    said = (it.template for it in best.evidence if it.signal.kind is SignalKind.EVENTS)
-    complaint = next(said, "")
-    remedy = _remedy_command(complaint, best, resources, window)
-    if not remedy:
+    evidence = next((it for it in best.evidence if it.signal.kind is SignalKind.EVENTS), None)
+    finding = cited_finding(evidence) if evidence is not None else None
+    if evidence is None or finding is None:
         return None
-    why = "the orchestrator reports the cause"
-    if _is_finding_cleared(complaint, best.service, window, now_ms):
+    why, remedy = (
+        "the orchestrator reports the cause",
+        _remedy_command(finding, best, resources, window),
+    )
+    if _is_finding_cleared(finding, best.service, window, now_ms):
         why, remedy = "the problem that the orchestrator reported has cleared", ""
-    return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=complaint)
+    return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=evidence.template)
 
 
 def _is_finding_cleared(
-    complaint: str, service: ServiceName, window: SlidingWindow | None, now_ms: int
+    finding: OrchestratorFinding, service: ServiceName, window: SlidingWindow | None, now_ms: int
 ) -> bool:
     """Check whether the orchestrator, such as Kubernetes, has stopped reporting a service's problem.
 
@@ -382,20 +388,22 @@ def _is_finding_cleared(
     status = window.status(service) if window is not None else None
     if window is None or status is None or not window.knows_status(service, now_ms):
         return False
-    said = (f"{it.thing} {it.meaning.says}" for it in status.complaints)
-    return not any(map(in_current_wording(complaint).startswith, said))
+    return all((it.kind, it.thing) != (finding.kind, finding.thing) for it in status.complaints)
 
 
 def _remedy_command(
-    complaint: str, best: Hypothesis, resources: Mapping[str, Binding], window: SlidingWindow | None
+    finding: OrchestratorFinding,
+    best: Hypothesis,
+    resources: Mapping[str, Binding],
+    window: SlidingWindow | None,
 ) -> str:
     """Return the remedy for an orchestrator's finding, with a command that works in any directory."""
     binding = resources.get(best.service)
     if not isinstance(binding, Kubernetes):
-        return remedy_for_finding(complaint)
+        return remedy_for_finding(finding)
     state = window.changes.state(best.service) if window is not None else None
     owner, is_release = state.owner if state else None, best.kind is FaultKind.BAD_DEPLOY
-    return remedy_for_workload(complaint, binding, owner, is_release=is_release)
+    return remedy_for_workload(finding, binding, owner, is_release=is_release)
 
 
 def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:

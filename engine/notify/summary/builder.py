@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import lru_cache
 
 import msgspec
 from msgspec.structs import replace
@@ -22,6 +21,7 @@ from engine.core.types import (
     Anomaly,
     ChangeInitiator,
     ChangeVerdict,
+    CitationKind,
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
@@ -30,8 +30,9 @@ from engine.core.types import (
     Policy,
     SignalKind,
 )
+from engine.diagnosis.citations import citation_of, cited_id
 from engine.notify.summary.actions import actions_taken, changes_before
-from engine.notify.summary.findings import CHECKS_BY_TITLE, as_past, findings_of
+from engine.notify.summary.findings import as_past, findings_of
 from engine.notify.summary.impact import PROBE_CALLER
 from engine.notify.summary.model import (
     CommitRange,
@@ -48,8 +49,8 @@ from engine.notify.summary.requested_plans import manual_action_result
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
-from engine.telemetry.known_causes import cause_in
-from engine.telemetry.probe_failures import TLS_CAUSES, reason_in
+from engine.telemetry.known_causes import CAUSES
+from engine.telemetry.probe_failures import TLS_CAUSES
 
 SURE_PERMILLE = 800
 """Probability, in per mille, from which a suspected cause is reported as a fact."""
@@ -96,10 +97,10 @@ EMPTY_CONTEXT = SummaryContext()
 def classify_template(evidence: HypothesisEvidence) -> str:
     """Return the ID of the known cause, such as ``disk-full``, that a cited log template indicates.
 
-    The agent's quote is not checked against the real log. A template has less information than the
-    original log line.
+    The agent's citation is not checked against the real log.
     """
-    return "" if evidence.signal.kind is SignalKind.EVENTS else _cause_in(evidence.template)
+    cause = cited_id(evidence, CitationKind.LOG)
+    return cause if cause in CAUSES else ""
 
 
 def recorded_classifier(beside: OffLedgerDetails) -> EvidenceClassifier:
@@ -320,25 +321,33 @@ def describe_hypothesis(
     """
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
     quoted = [one for one in quoted if not cited_change(one)]
-    direct = next(filter(None, (CHECKS_BY_TITLE.get(one.template) for one in quoted)), None)
-    quoted = [one for one in quoted if one.template not in CHECKS_BY_TITLE]
-    check = next((one.template for one in quoted if reason_in(one.template)), "")
-    quoted = [one for one in quoted if not reason_in(one.template)]
+    direct = next(
+        filter(None, (CHECKS.get(cited_id(one, CitationKind.CHECK)) for one in quoted)), None
+    )
+    probe = next((one for one in quoted if cited_id(one, CitationKind.PROBE)), None)
+    quoted = [
+        one
+        for one in quoted
+        if not (cited_id(one, CitationKind.CHECK) or cited_id(one, CitationKind.PROBE))
+    ]
     believed = [(one, said) for one in quoted if (said := reads(one)) is not None]
     lines = [(one.template, s) for one, s in believed if one.signal.kind is not SignalKind.EVENTS]
     # Prefer the first line with a known cause; otherwise use the first line.
     line, told = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
-    complaints = (one.template for one, _ in believed if one.signal.kind is SignalKind.EVENTS)
+    event = next((one for one, _ in believed if one.signal.kind is SignalKind.EVENTS), None)
+    cited = citation_of(event) if event is not None else None
+    reason = cited_id(probe, CitationKind.PROBE) if probe is not None else ""
     spec = council.manifest.spec(it.service) if council is not None else None
     return SuspectedCause(
         service=it.service,
         kind=it.kind,
         permille=it.probability_permille,
         is_sure=_is_sure(it, council),
-        told=(direct and direct.cause) or TLS_CAUSES.get(reason_in(check), told),
-        check=check,
+        told=(direct and direct.cause) or TLS_CAUSES.get(reason, told),
+        check=probe.template if probe is not None else "",
         line=line,
-        complaint=next(complaints, ""),
+        complaint=event.template if event is not None else "",
+        complaint_kind=(cited.id or cited.kind.value) if cited is not None else "",
         change_kind=_blamed_kind(it, council),
         is_requested_undo=_is_requested_undo(it, council),
         is_stateful=spec is not None and spec.stateful,
@@ -379,8 +388,6 @@ def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
     return it.service in in_vain and not is_told
 
 
-_cause_in = lru_cache(maxsize=1_024)(cause_in)
-"""Cached, because screens and notifications classify the same lines repeatedly."""
 _DATABASE = re.compile(
     r"\b(?:for|could not find) (?:user|role)\b|username-password|ora-\d|noauth", re.IGNORECASE
 )

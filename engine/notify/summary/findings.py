@@ -32,8 +32,6 @@ from engine.telemetry.check_results import TRAFFIC_PREFIX
 
 MAX_DETAILS = 12
 MAX_FINDINGS_PER_INCIDENT = 8
-CHECKS_BY_TITLE = {it.title: it for it in CHECKS.values()}
-"""A diagnosis cites a finding by the title of its check."""
 _DIGEST_NAME = "sha256:"
 _RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
 

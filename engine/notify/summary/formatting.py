@@ -5,11 +5,10 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from engine.checks import wording
-from engine.consensus.cluster.findings import explanation_for
+from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
-from engine.core.lifecycle import ProcessLifecycleState
-from engine.core.types import ChangeInitiator, ChangeKind, FaultKind
+from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
 from engine.notify.summary.actions import actor_name
 from engine.notify.summary.builder import is_about_database
 from engine.notify.summary.change_text import KIND_NAMES
@@ -43,6 +42,11 @@ _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _CAUSE_UNKNOWN = "cause unknown"
+_NOT_CRASHES = frozenset(
+    kind.value
+    for kind, it in FINDING_EXPLANATIONS.items()
+    if not (it.is_symptom or it.restart_may_mend)
+)
 _SPECIFIC_FAULT_KINDS = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
@@ -95,13 +99,12 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
         return cause.finding.statement
     if cause.is_requested_undo:
         return f"an operator requested the undo of a change of {cause.service}"
-    if cause.complaint == ProcessLifecycleState.STOPPED:
+    if cause.complaint_kind == CitationKind.STOP:
         return f"{cause.service} was stopped and not started again"
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
-    meaning = explanation_for(cause.complaint) if phrase == FAULT_PHRASES[FaultKind.CRASH] else None
-    if meaning is not None and not (meaning.is_symptom or meaning.restart_may_mend):
+    if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
         phrase = "{} [is|was] unavailable"  # No container has exited.
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (

@@ -70,6 +70,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """Whether an operator asked to undo the cited change, which is not known to be unhealthy."""
     is_stateful: bool = False
     """Whether the service stores data, so that a login in its log is that of a client."""
+    complaint_kind: str = ""
+    """The kind of the orchestrator's finding in ``complaint``, or ``stop`` for a stopped service."""
 
 
 class ExternalAlert(SummaryStruct, frozen=True):

@@ -50,7 +50,7 @@ async def test_a_replaced_agent_stops_publishing_its_vitals(agent: AgentId, tmp_
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 
-    assert [it.agent for it in vitals] == ([] if agent == COMMUNICATION else [agent])
+    assert {it.agent for it in vitals} == (set() if agent == COMMUNICATION else {agent})
 
 
 async def test_an_agent_reports_its_state_digest_when_one_is_due(

@@ -7,6 +7,7 @@ import pytest
 
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
+from engine.agents.fixes.processes import SHED_S
 from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.agents.vote import communication, prediction
 from engine.consensus.cluster import action_catalogue
@@ -69,9 +70,7 @@ CASES: dict[FaultKind, tuple[Callable[[SimulatedShop], None], Repair]] = {
     FaultKind.USED_UP: (filled, SetParameter(REDIS, RuntimeParameterKind.CACHE_MB, "64", "128")),
     FaultKind.OVERLOADED: (
         flooded,
-        SetParameter(
-            PAYMENTS, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=repair_planning.SHED_S
-        ),
+        SetParameter(PAYMENTS, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=SHED_S),
     ),
 }
 

@@ -5,7 +5,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from engine.changes.observer import ChangeOwner
-from engine.consensus.cluster.findings import explanation_for, remedy_for_finding
+from engine.consensus.cluster.findings import (
+    OrchestratorFinding,
+    explanation_for,
+    remedy_for_finding,
+)
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 
 HELM, ARGO_CD, FLUX = "helm", "argo-cd", "flux"
@@ -64,10 +68,15 @@ def rollback_advice(binding: Kubernetes, owner: ChangeOwner | None) -> str:
 
 
 def remedy_for_workload(
-    finding: str, binding: Kubernetes, owner: ChangeOwner | None, *, is_release: bool
+    finding: str | OrchestratorFinding,
+    binding: Kubernetes,
+    owner: ChangeOwner | None,
+    *,
+    is_release: bool,
 ) -> str:
     """Return the next step for a finding, without a command that the workload's owner would undo."""
-    kubectl, meaning = shlex.join(binding.kubectl), explanation_for(finding)
+    kubectl = shlex.join(binding.kubectl)
+    meaning = explanation_for(finding) if isinstance(finding, str) else finding.meaning
     if owner is None or meaning is None:
         return remedy_for_finding(finding, kubectl, binding.undo_line if is_release else "")
     if is_release or " rollout undo " in meaning.command:

@@ -12,13 +12,9 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.direct_causes import DirectCause
+from engine.diagnosis.hypotheses import CONFIRMED_PERMILLE, FINDING_WEIGHT, SUSPECTED_PERMILLE
 from engine.diagnosis.service_ranking import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 from engine.telemetry.known_causes import cause_in
-
-CONFIRMED_PERMILLE = 990
-SUSPECTED_PERMILLE = 840
-"""The probability of a finding that may be an effect. The diagnosis then waits briefly for more."""
-FINDING_WEIGHT = 9_000
 
 
 def with_direct_cause(

@@ -9,8 +9,10 @@ from engine.consensus.state_machine import IncidentLifecycleState, IncidentState
 from engine.consensus.state_machine.service_changes import POD_TEMPLATE
 from engine.core.types import ChangeObserved, Hypothesis, ServiceName, SignalKind
 from engine.diagnosis.direct_causes import DirectCause
+from engine.diagnosis.hypotheses import BLAMED_PERMILLE, MAX_CITED_CHANGES
 from engine.diagnosis.scope import causes_of, initial_services, is_user_facing, suspects
 from engine.diagnosis.service_ranking import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
+from engine.diagnosis.timing import REPORT_DELAY_MS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import (
     CODE_KINDS,
@@ -21,13 +23,6 @@ from engine.symptoms.change_suspects import (
 from engine.symptoms.exits import KILLED, last_exit
 from engine.symptoms.orchestrator_findings import blocks_requests
 from engine.telemetry.sliding_window import SlidingWindow
-
-BLAMED_PERMILLE = 970
-MAX_CITED_CHANGES = 4
-REPORT_DELAY_MS = 8_000
-"""Time for a change to be observed, measured and delivered to the agents."""
-MAX_HOLD_MS = 75_000
-"""How long the diagnosis of an incident waits for the verdict on a suspected deployment."""
 
 
 def suspected_change(

@@ -1,0 +1,131 @@
+"""Decides what happens next in a diagnosed incident: a plan, a wait or an escalation. No I/O.
+
+A guarded remedy removes a cause that a reading shows, so it comes before any restart.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from engine.agents.fixes import planning
+from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.fixes.past_attempts import exhausted_actions, rejected_actions
+from engine.agents.fixes.plan_limits import is_futile, is_restart_premature
+from engine.agents.fixes.processes import PROCESS_REMEDIES, actionable
+from engine.agents.fixes.remedy import IncidentView
+from engine.agents.fixes.selection import first_plan
+from engine.agents.stopwatch import Now, Stopwatch
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Hypothesis, RemediationPlan
+from engine.diagnosis.hypotheses import finding_hypothesis, hypotheses_of
+from engine.diagnosis.model import Wait, WaitReason
+from engine.diagnosis.scope import is_about_findings
+from engine.diagnosis.timing import MAX_HOLD_MS, METRICS_WAIT_MS, OVERDUE_ESCALATES_MS, SETTLE_MS
+from engine.symptoms.change_suspects import needs_revert_in_repository
+from engine.symptoms.probe_evidence import user_impact_since_ms
+from engine.symptoms.suppression import (
+    is_overdue,
+    is_widespread_failure,
+    restart_block_reason,
+    should_keep_waiting,
+)
+
+
+class FixChoice(NamedTuple):
+    """One agent's next step. If all fields are empty, the step's timeout ends the attempt."""
+
+    plan: RemediationPlan | None = None
+    wait: Wait | None = None
+    needs_operator: bool = False
+    """Whether only a person can fix the cause, so that the incident is escalated at once."""
+
+
+def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
+    """Return the plan for the leading cause, or why there is none."""
+    incident = view.incident
+    opened_ms, open_for_ms = (
+        stopwatch.opened_ms(incident, now),
+        stopwatch.open_for_ms(incident, now),
+    )
+    if (plan := planning.plan(view)) is not None:
+        return FixChoice(plan)
+    if open_for_ms < MAX_HOLD_MS and planning.is_pending(view):
+        return FixChoice(wait=Wait(WaitReason.READINGS, now.unix_ms + MAX_HOLD_MS - open_for_ms))
+    if _finding_needs_operator(view, is_settled=open_for_ms >= SETTLE_MS):
+        # The diagnosis must name the cause first.
+        return FixChoice(needs_operator=bool(incident.attempt.diagnoses))
+    if _suspect_needs_operator(view):
+        return FixChoice(needs_operator=True)
+    is_diagnosed = any(it.hypotheses for it in incident.attempt.diagnoses.values())
+    plan = _process_plan(hypotheses_of(view.diagnosis()), view) if is_diagnosed else None
+    if plan is not None and is_futile(plan, view.cause):
+        plan = None
+    if plan is not None and is_restart_premature(plan, view.window, opened_ms, now.unix_ms):
+        return FixChoice(wait=Wait(WaitReason.METRICS, opened_ms + METRICS_WAIT_MS))
+    if plan is None and incident.attempt.diagnoses and rejected_actions(incident, view.machine):
+        return FixChoice(needs_operator=True)
+    return FixChoice(plan, _wait_for_start(view, stopwatch, now))
+
+
+def _process_plan(hypotheses: Sequence[Hypothesis], view: IncidentView) -> RemediationPlan | None:
+    incident, machine = view.incident, view.machine
+    excluded = exhausted_actions(incident, view.window) | rejected_actions(incident, machine)
+    return first_plan(
+        PROCESS_REMEDIES,
+        actionable(hypotheses, view),
+        view,
+        machine.manifest,
+        machine.law.catalogue,
+        excluded,
+    )
+
+
+def _finding_needs_operator(view: IncidentView, *, is_settled: bool) -> bool:
+    """Check whether a finding explains the incident, and no permitted action fixes that finding."""
+    cause = view.cause
+    if cause is None or not (cause.is_confirmed or not cause.service or is_settled):
+        return False
+    plan = _process_plan([finding_hypothesis(cause)], view) if cause.service else None
+    if plan is None and cause.service and cause.finding.check.restart_helps:
+        # The restart may only be blocked for now, for example because the service is starting.
+        return not restart_block_reason(view.window, cause.service, view.now_ms)
+    return plan is None or is_futile(plan, cause)
+
+
+def _suspect_needs_operator(view: IncidentView) -> bool:
+    diagnosed, machine = view.incident.last_diagnosis, view.machine
+    if diagnosed is None or not diagnosed.hypotheses:
+        # A finding such as a missed heartbeat says all that is known.
+        return diagnosed is not None and is_about_findings(view.incident)
+    return needs_escalation(
+        diagnosed.hypotheses[0], view.window, machine.manifest, view.now_ms, machine.law.catalogue
+    )
+
+
+def _wait_for_start(view: IncidentView, stopwatch: Stopwatch, now: Now) -> Wait | None:
+    """Return a wait if the suspect is starting or is being deployed, so that it needs no plan yet."""
+    incident, window, now_ms = view.incident, view.window, now.unix_ms
+    diagnosed = incident.last_diagnosis
+    if (
+        incident.status is not IncidentStatus.DIAGNOSED
+        or diagnosed is None
+        or not diagnosed.hypotheses
+    ):
+        return None
+    suspect = diagnosed.hypotheses[0].service
+    if (
+        is_widespread_failure(window, suspect, now_ms)  # That is no start that ends by itself.
+        or not restart_block_reason(window, suspect, now_ms)
+        or needs_revert_in_repository(window, suspect)
+    ):
+        return None
+    since_ms = stopwatch.awaited(incident, now).unix_ms
+    is_late = user_impact_since_ms(window, now_ms) is not None and is_overdue(
+        window, suspect, now_ms
+    )
+    if is_late and now_ms - since_ms >= OVERDUE_ESCALATES_MS:
+        return None  # The grace period must not delay the page.
+    return (
+        Wait(WaitReason.STARTUP, 0)
+        if should_keep_waiting(window, suspect, since_ms, now_ms)
+        else None
+    )

@@ -1,0 +1,269 @@
+"""Builds the evidence of an incident from an agent's telemetry and the ledger. No I/O.
+
+This is the only step of a diagnosis that reads the telemetry window.
+"""
+
+from collections.abc import Collection, Iterable
+
+from engine.changes.verdicts.blame import Suspicion
+from engine.checks.datastores.locks import BLOCKED
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
+from engine.consensus.state_machine.service_changes import POD_TEMPLATE
+from engine.core.types import (
+    ChangeInitiator,
+    ChangeObserved,
+    FaultKind,
+    Hypothesis,
+    ServiceName,
+    SignalKind,
+)
+from engine.diagnosis.direct_causes import Outage, may_be_effect, possible_origins
+from engine.diagnosis.incident_evidence import (
+    Evidence,
+    OwnRanking,
+    ServiceEvidence,
+    SuspectEvidence,
+)
+from engine.diagnosis.scope import causes_of, initial_services, is_user_facing, scope_of, suspects
+from engine.diagnosis.service_ranking import rank
+from engine.diagnosis.similar_incidents import weigh_by_history
+from engine.diagnosis.timing import (
+    LAG_MS,
+    RECENT_DEATH_MS,
+    RECENT_ERRORS_MS,
+    RECENT_WORK_MS,
+    REPORT_DELAY_MS,
+)
+from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.change_suspects import (
+    CODE_KINDS,
+    sharing_suspected_release,
+    suspected,
+    suspected_release_ms,
+)
+from engine.symptoms.clean_exits import is_missed
+from engine.symptoms.exception_surges import last_new_exception
+from engine.symptoms.exits import KILLED, last_exit
+from engine.symptoms.finding_anomalies import location_of
+from engine.symptoms.logged_causes import FAILING_RELEASE_MS, find_cause_line
+from engine.symptoms.orchestrator_findings import blocks_requests, has_failing_replica
+from engine.symptoms.persistent_slowness import may_be_only_slow
+from engine.symptoms.service_internals import settings_changed_ms
+from engine.symptoms.stopped_services import is_forgotten
+from engine.symptoms.suppression import is_stopped
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.probe_failures import TIMEOUT, status_reason
+from engine.telemetry.sliding_window import SlidingWindow
+
+_TIMEOUT_REASONS = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
+
+
+def current_hypotheses(incident: IncidentLifecycleState) -> tuple[Hypothesis, ...]:
+    """Return the hypotheses of the newest diagnosis in the current attempt that has any."""
+    diagnoses = reversed(list(incident.attempt.diagnoses.values()))
+    return next((it.hypotheses for it in diagnoses if it.hypotheses), ())
+
+
+def collect_evidence(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    outage: Outage,
+    now_ms: int,
+    *,
+    open_for_ms: int = 0,
+    own_findings: Iterable[TrackedFinding] = (),
+) -> Evidence:
+    """Return the evidence for ``incident``, without a ranking of this agent's own."""
+    manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
+    possible = _possible_causes(incident, machine)
+    diagnosed = incident.last_conclusive_diagnosis
+    last_agreed = diagnosed.hypotheses[0] if diagnosed is not None else None
+    relevant = with_dependencies(
+        {*outage.services, *possible, *([last_agreed.service] if last_agreed else ())}, manifest
+    ).union(*(possible_origins(it, manifest) for it in findings if it.is_cause and it.is_critical))
+    logs_changes = bool(window.changes.reports) and machine.law.catalogue.allows(ChangeObserved)
+    needed = with_dependencies(initial_services(incident, manifest), manifest)
+    return Evidence(
+        now_ms=now_ms,
+        manifest=manifest,
+        outage=outage,
+        services={
+            it: _service_evidence(
+                window, it, now_ms, may_be_changed=logs_changes and it in possible
+            )
+            for it in sorted(relevant)
+        },
+        findings=tuple(findings),
+        current_findings=frozenset(it.digest for it in window.checks.current(now_ms)),
+        findings_after_release=frozenset(
+            it.digest
+            for it in findings
+            if it.is_cause and may_be_effect(it) and _follows_release(it, window)
+        ),
+        deployments=tuple(suspected(window)),
+        changeable=_changeable(incident, machine, window, possible),
+        is_blocked_by_change=any(
+            not _is_release(it, window) and blocks_requests(window, it.service, now_ms)
+            for it in suspected(window, possible)
+        ),
+        has_piling_queries=not window.checks.emerging(BLOCKED.id, now_ms).isdisjoint(needed)
+        and not any(window.dead_for(it, now_ms)[0] for it in needed),
+        has_expiring_certificate=any(it.certificate_fix for it in own_findings),
+        agreed=current_hypotheses(incident),
+        last_agreed=last_agreed,
+        is_undiagnosed=incident.status is IncidentStatus.OPEN,
+        open_for_ms=open_for_ms,
+    )
+
+
+def collect_ranking(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    evidence: Evidence,
+    *,
+    replaced: Collection[ServiceName] = (),
+    watched_since_ms: int = 0,
+    uses_history: bool = False,
+) -> OwnRanking:
+    """Rank the services by this agent's own telemetry. This is the expensive part of a diagnosis.
+
+    A fix has restarted the services in ``replaced``. Similar past incidents count only if
+    ``uses_history`` is true, because they must not decide a vote.
+    """
+    manifest, now_ms = machine.manifest, evidence.now_ms
+    among = suspects(incident, machine.open_incidents, manifest)
+    found = rank(window, manifest, now_ms, among, replaced)
+    hypotheses = (
+        weigh_by_history(found.hypotheses, incident, machine) if uses_history else found.hypotheses
+    )
+    named = {it.service for it in hypotheses}
+    named |= {location_of(it, manifest) for it in evidence.findings if it.is_cause}
+    return OwnRanking(
+        hypotheses=hypotheses,
+        ruled_out=found.ruled_out,
+        suspects={
+            it: _suspect_evidence(window, it, watched_since_ms, now_ms) for it in named if it
+        },
+    )
+
+
+def _service_evidence(
+    window: SlidingWindow, service: ServiceName, now_ms: int, *, may_be_changed: bool
+) -> ServiceEvidence:
+    is_halted, is_dead = window.is_halted(service, now_ms), window.dead_for(service, now_ms)[0] > 0
+    life = window.life(service) if is_stopped(window, service) else None
+    is_missing = life is not None and is_missed(window, service, now_ms)
+    polls, dead_ms = window.dead_for(service, now_ms, RECENT_DEATH_MS)
+    recent_polls, recent_ms = window.dead_for(service, now_ms, REPORT_DELAY_MS)
+    line = find_cause_line(window, service, now_ms)
+    steps = window.checks.requests.since(now_ms - RECENT_ERRORS_MS)
+    return ServiceEvidence(
+        is_down=is_dead or is_halted or is_missing,
+        was_down=polls > 0 or is_halted or is_missing,
+        is_dead=is_dead,
+        is_halted=is_halted,
+        down_for_ms=window.halted_for_ms(service, now_ms) if is_halted else dead_ms * (polls > 1),
+        stopped_ms=life.life.since_ms if life is not None else None,
+        is_forgotten=is_forgotten(window, service, now_ms),
+        has_reason_to_exit=polls > 0
+        and (
+            _was_changed(window, service, now_ms)
+            or bool(last_new_exception(window, service, now_ms))
+        ),
+        has_just_failed=may_be_changed
+        and recent_polls > 0
+        and recent_ms < REPORT_DELAY_MS
+        and window.changes.is_current(service, now_ms)
+        and last_exit(window, service) not in KILLED,
+        logged_cause=line.cause if line is not None else "",
+        internal_errors=sum(it.internal_errors for it in steps if it.target == service),
+        fails_without_timeout=has_failing_replica(window, service, now_ms)
+        or any(
+            it.reason not in _TIMEOUT_REASONS
+            for it in window.check_failures.current(now_ms, service)
+        ),
+    )
+
+
+def _suspect_evidence(
+    window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
+) -> SuspectEvidence:
+    needed, metrics = with_dependencies((service,), window.manifest), window.said(service)
+    awaited = {
+        FaultKind.LOCKED: any(window.checks.is_awaited(it, FaultKind.LOCKED) for it in needed),
+        FaultKind.USED_UP: window.checks.is_awaited(service, FaultKind.USED_UP),
+    }
+    return SuspectEvidence(
+        awaited_checks=frozenset(fault for fault, is_awaited in awaited.items() if is_awaited),
+        may_be_only_slow=may_be_only_slow(window, service, now_ms),
+        has_fresh_metrics=metrics is None or metrics.at_ms >= since_ms,
+    )
+
+
+def _was_changed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a release, new settings or a manual restart may have made ``service`` exit."""
+    view, status = window.life(service), window.status(service)
+    is_restarted = (
+        view is not None
+        and view.life.by is not ChangeInitiator.SWARM
+        and now_ms - view.worked_ms < RECENT_WORK_MS
+    )
+    return (
+        is_restarted
+        or (status is not None and status.coming is not None)
+        or suspected_release_ms(window, service, now_ms - FAILING_RELEASE_MS) is not None
+        or settings_changed_ms(window, service, now_ms) is not None
+    )
+
+
+def _follows_release(finding: TrackedFinding, window: SlidingWindow) -> bool:
+    service = location_of(finding, window.manifest)
+    near = (service, *finding.affected, *window.manifest.callers_of(service))
+    released = (suspected_release_ms(window, it, finding.onset_ms - LAG_MS) for it in near)
+    return any(it is not None and it <= finding.onset_ms for it in released)
+
+
+def _possible_causes(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine
+) -> frozenset[ServiceName]:
+    manifest = machine.manifest
+    near = suspects(incident, machine.open_incidents, manifest)
+    if not is_user_facing(incident, manifest):
+        # Only failing users can be the fault of a proxy in front of the affected service.
+        near &= with_dependencies(
+            initial_services(incident, manifest) | causes_of(incident), manifest
+        )
+    return near
+
+
+def _changeable(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    possible: frozenset[ServiceName],
+) -> frozenset[ServiceName]:
+    """Return the services whose deployments the incident may blame or, on request, undo."""
+    if not window.changes.suspicions:
+        return frozenset()
+    if window.awaits_all and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
+        return (
+            frozenset()
+        )  # No verdict covers a leak of files, which the demo shop rolls back unjudged.
+    covered = scope_of(incident, machine.manifest).shows_at
+    near = possible | {it.service for it in suspected(window, covered) if it.is_requested}
+    return near | sharing_suspected_release(window, near)
+
+
+def _is_release(deployment: Suspicion, window: SlidingWindow) -> bool:
+    """Check whether a deployment changed code or a pod template. A mere restart of pods does neither."""
+    known = filter(None, map(window.changes.by_id.get, deployment.changes))
+    objects = (it.record.object for it in known if isinstance(it.record, ChangeObserved))
+    return not CODE_KINDS.isdisjoint(deployment.kinds) or any(
+        (it.kind, it.name) in POD_TEMPLATE for it in objects
+    )

@@ -1,0 +1,72 @@
+"""Decides whether a cause is new enough to replace the diagnosis of an escalated incident. No I/O.
+
+A person has been paged by then. A revision pages that person again, so it needs strong evidence.
+"""
+
+from collections.abc import Sequence
+
+from engine.changes.verdicts.blame import Standing, blamed_changes
+from engine.consensus.state_machine.cause_status import is_specific
+from engine.core.types import Hypothesis
+from engine.diagnosis.hypotheses import hypotheses_of
+from engine.diagnosis.mechanisms import candidate_of
+from engine.diagnosis.model import Candidate, Decision, Mechanism, Strength
+
+SURE_PERMILLE = 800
+"""The probability that an inferred cause needs for a revision."""
+CauseKey = tuple[str, str, str]
+"""The service, the kind of fault, and the id of the change or of the cause."""
+
+
+def cause_key(hypothesis: Hypothesis) -> CauseKey:
+    """Return what identifies the cause that ``hypothesis`` states."""
+    changes = [it.hex() for it in blamed_changes(hypothesis)]
+    return (
+        hypothesis.service,
+        hypothesis.kind,
+        changes[0] if changes else candidate_of(hypothesis).cause,
+    )
+
+
+def leading_key(decision: Decision) -> CauseKey | None:
+    """Return what identifies the first cause of ``decision``, or None if it has none."""
+    if hypotheses := hypotheses_of(decision):
+        return cause_key(hypotheses[0])
+    return next(((it.service, it.fault, it.cause) for it in decision.causes), None)
+
+
+def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
+    """Check whether ``decision`` has a well-founded cause that no diagnosis so far has named.
+
+    ``earlier`` holds the top suspect of each of those diagnoses, oldest first.
+    """
+    is_verdict_due = (
+        decision.deployment is not None and decision.deployment.standing is Standing.SUSPECT
+    )
+    if decision.wait is not None or not decision.causes or is_verdict_due:
+        return False
+    first, key = decision.causes[0], leading_key(decision)
+    if key in [*map(cause_key, earlier)] or first.mechanism is Mechanism.OVERLOAD:
+        return False
+    if first.hypothesis is None:
+        return first.mechanism is Mechanism.CHANGE or first.strength is Strength.CONFIRMED
+    is_sure = first.hypothesis.probability_permille >= SURE_PERMILLE and is_specific(
+        first.hypothesis
+    )
+    return is_sure and not (earlier and _still_holds(earlier[-1], first, decision))
+
+
+def _still_holds(previous: Hypothesis, first: Candidate, decision: Decision) -> bool:
+    """Check whether an inferred cause only restates the previous one, or competes with it."""
+    if not is_specific(previous):
+        return False
+    is_restated = (previous.service, previous.kind) == (
+        first.service,
+        first.fault,
+    ) and first.cause == first.fault
+    is_listed = any(
+        (it.service, it.fault) == (previous.service, previous.kind) for it in decision.causes[1:]
+    )
+    # The effects of a blamed change, such as crashes, outlast the period in which it is judged.
+    is_change_effect = bool(blamed_changes(previous)) and previous.service == first.service
+    return is_restated or is_listed or is_change_effect
