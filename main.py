@@ -166,6 +166,12 @@ COMMANDS = (
         ("incident show", "incident show 7"),
     ),
     Command(
+        "incident explain",
+        "show the candidates for an incident's cause, what was ruled out, the waits and each vote",
+        "engine.cli.incident_explain",
+        ("incident explain", "incident explain 7 --json"),
+    ),
+    Command(
         "incident investigate",
         "let a language model look for the cause of an incident with tools that only read",
         "engine.cli.investigate",

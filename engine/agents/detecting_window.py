@@ -2,16 +2,25 @@
 
 from engine.analysis.detection.live_detector import LiveDetector
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.telemetry.cadence import Cadence
 from engine.telemetry.sliding_window import SlidingWindow
 
 
-def create_window(manifest: Manifest, *, awaits_all: bool = True) -> SlidingWindow:
+def create_window(
+    manifest: Manifest,
+    *,
+    awaits_all: bool = True,
+    cadence: Cadence | None = None,
+    is_rehearsal: bool = False,
+) -> SlidingWindow:
     """Return an empty sliding window of telemetry, with an anomaly detector attached.
 
-    ``awaits_all`` is true if telemetry is expected from every service, as in the demo.
+    The keyword arguments are those of ``SlidingWindow``.
     """
     calls = [(call.caller, call.callee) for call in manifest.call]
     watch = LiveDetector([spec.name for spec in manifest.service], calls)
-    window = SlidingWindow(manifest, awaits_all=awaits_all, watch=watch)
+    window = SlidingWindow(
+        manifest, awaits_all=awaits_all, cadence=cadence, is_rehearsal=is_rehearsal, watch=watch
+    )
     watch.read_along(window.history)
     return window

@@ -207,7 +207,7 @@ class ProposalHandler:
         self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
     ) -> bool:
         """Check whether some agent may not yet have probed ``services`` since the incident began."""
-        if self._window.awaits_all or not any(map(self._window.is_asked, services)):
+        if self._window.cadence.health_ms or not any(map(self._window.is_asked, services)):
             return False
         return self._stopwatch.open_for_ms(incident, now) < all_checked_ms(self._machine.genesis.n)
 

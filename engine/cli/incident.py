@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 __all__ = [
     "WIDEST",
     "add_arguments",
+    "add_incident_arguments",
     "add_ledger_arguments",
     "default_data_dir",
     "find_incident_key",
@@ -102,7 +103,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_ledger_arguments(listing, elsewhere=True)
 
     show = actions.add_parser("show", help="show the summary and timeline of one incident")
-    _add_incident(show)
+    add_incident_arguments(show)
     show.add_argument(
         "--evidence",
         action="store_true",
@@ -112,7 +113,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     show.add_argument("--json", action="store_true", help="print the incident's data as JSON")
 
     export = actions.add_parser("export", help="write the postmortem of one incident")
-    _add_incident(export)
+    add_incident_arguments(export)
     export.add_argument(
         "--format",
         choices=("md", "html", "json"),
@@ -145,7 +146,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _add_incident(parser: argparse.ArgumentParser) -> None:
+def add_incident_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments that select one incident and the time zone in which it is shown."""
     parser.add_argument(
         "incident",
         nargs="?",

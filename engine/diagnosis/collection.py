@@ -251,7 +251,7 @@ def _changeable(
     """Return the services whose deployments the incident may blame or, on request, undo."""
     if not window.changes.suspicions:
         return frozenset()
-    if window.awaits_all and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
+    if window.is_rehearsal and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
         return (
             frozenset()
         )  # No verdict covers a leak of files, which the demo shop rolls back unjudged.

@@ -52,7 +52,9 @@ def facts_of(
     # Telemetry about callers' failures arrives later than the process status.
     late_ms = RECENTLY_RECOVERED_MS + window.lag_ms(names)
     calm = (
-        {} if window.awaits_all else suppressed_until_ms(window, manifest, now_ms, is_mending=True)
+        {}
+        if window.is_rehearsal
+        else suppressed_until_ms(window, manifest, now_ms, is_mending=True)
     )
     stuck = {it for it in names if growing_queue(window, it, now_ms)}
     stuck |= services_blocking_users(window, now_ms)
@@ -148,7 +150,7 @@ def _answer_streak(
     the end of suppression (``calm_ms``) are ignored.
     """
     run = 0
-    if not window.awaits_all:
+    if not window.cadence.health_ms:
         for given in window.bad_answers(service, calm_ms, now_ms):
             if given is not answer:
                 break

@@ -9,14 +9,15 @@ from engine.consensus.cluster.bootstrap import wait_for_file
 from engine.consensus.cluster.fleet_manifest import read_endpoints
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
+from engine.telemetry.cadence import EVERY_SECOND
 from engine.telemetry.shop_counters import CounterScraper
 from engine.telemetry.sliding_window import SlidingWindow
 
 if TYPE_CHECKING:
     from engine.server.live_telemetry import LiveTelemetrySources
 
-INTERVAL_MS = 1_000
-"""Time between two health checks and process readings. A drill lasts only a minute."""
+INTERVAL_MS = EVERY_SECOND.health_ms
+"""Time between two health checks and process readings."""
 
 
 async def collect_demo(

@@ -119,6 +119,7 @@ from engine.stream.state import Health, ScreenState
 from engine.stream.wire import Lane, LaneEvent
 from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.telemetry.buffer import TelemetryBuffer
+from engine.telemetry.cadence import cadence_of
 from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import ChecksObservation, Observation
@@ -182,7 +183,7 @@ class Engine:
         )
         self._replay = Replay(self._council)
         self._settings = settings_of(paths)
-        self._window = SlidingWindow(manifest, awaits_all=self._settings is None)
+        self._window = self._new_window(manifest)
         if self._settings is not None:
             self._window.alerts_last_ms = self._settings.alerts.last_ms
         self._another_fleet = asyncio.Event()
@@ -451,9 +452,7 @@ class Engine:
 
     def _watch_anew(self) -> None:
         """After a wall-clock jump, discard the recent telemetry and restart all telemetry sources."""
-        self._window.begin_anew(
-            SlidingWindow(self._council.manifest, awaits_all=self._window.awaits_all)
-        )
+        self._window.begin_anew(self._new_window(self._council.manifest))
         self._another_fleet.set()
 
     def _in_question(self) -> frozenset[str]:
@@ -493,6 +492,10 @@ class Engine:
     def _read_line(self, service: str, level: str, template: str, text: str, stack: str) -> None:
         self._incident_logs.add(service, level, template, text, stack)
         self._screen.logs.add(service, level, text, self._clock.unix_ms())
+
+    def _new_window(self, manifest: Manifest) -> SlidingWindow:
+        is_demo = self._settings is None
+        return SlidingWindow(manifest, cadence=cadence_of(is_demo=is_demo), is_rehearsal=is_demo)
 
     def _see(self, seen: Observation) -> None:
         self._nodes.see(seen)

@@ -44,6 +44,7 @@ REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
         "--json": _STDOUT,
         "--since": _ANY,
     },
+    ("incident", "explain"): {"--json": _FLAG, "--utc": _FLAG},
     ("incident", "show"): {"--json": _FLAG, "--utc": _FLAG},
     ("incident", "investigate"): {"--background": _FLAG, "--fallback-model": _FLAG},
     ("incident", "export"): {"--format": _ANY, "--utc": _FLAG},

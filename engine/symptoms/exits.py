@@ -15,5 +15,5 @@ def last_exit(window: SlidingWindow, service: ServiceName) -> str:
     if status is None or is_stopped(window, service):
         return ""
     if view is None:
-        return status.exit if window.awaits_all else ""
+        return status.exit if window.is_rehearsal else ""
     return status.exit or (status.last_exit if view.life.again else "")

@@ -158,7 +158,7 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
 def is_unmanaged(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether no configured orchestrator reports on ``service``, so it cannot be restarted."""
-    return not window.awaits_all and window.status(service) is None
+    return not window.cadence.status_ms and window.status(service) is None
 
 
 def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

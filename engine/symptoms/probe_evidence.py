@@ -134,7 +134,7 @@ def has_yet_to_probe(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
     """Check whether ``service`` looks healthy only because its last health check predates ``since_ms``."""
-    if window.awaits_all or not window.is_asked(service):
+    if window.cadence.health_ms or not window.is_asked(service):
         return False
     is_ill = bool(window.bad_answers(service, 0, now_ms))
     return not is_ill and not window.is_answered_well(service, since_ms)
@@ -158,7 +158,7 @@ def gets_no_answer(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
 
     This is always False in the demo, where checks run every second and one failure means little.
     """
-    if window.awaits_all:
+    if window.cadence.health_ms:
         return False
     newest = window.bad_answers(service, 0, now_ms)[:1]
     return bool(newest) and newest[0] is not HealthCheckResult.UNWELL

@@ -206,7 +206,7 @@ def _is_healthy(
         return not window.alerts(service)  # It was stopped on purpose, so it need not be running.
     if has_quit_unmissed(window, service, now_ms):
         return not window.alerts(service)
-    if window.awaits_all or window.status_age_ms(now_ms, service) is not None:
+    if window.cadence.status_ms or window.status_age_ms(now_ms, service) is not None:
         alive = window.alive_since(service, from_ms, now_ms)
         if len(alive) < 2 or not all(alive):
             return False
@@ -244,7 +244,7 @@ def _is_link_normal(
     """Check whether a link's traffic, failures and latency are at their usual levels."""
     if window.is_own_page(link):
         return probe_passes(series, now_ms)
-    if not window.awaits_all and not window.hears_link(link, now_ms):
+    if not window.cadence.calls_ms and not window.hears_link(link, now_ms):
         return True  # There is no traffic or no telemetry, so there is no evidence either way.
     if now_ms - since_ms - series.lag_ms < MIN_RECOVERY_MS:
         return False  # This delayed data still describes the time before the action.

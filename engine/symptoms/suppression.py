@@ -127,7 +127,7 @@ def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_
 
     Docker does so while it restarts many containers, so a manual restart may still explain the failures.
     """
-    if window.awaits_all:
+    if window.cadence.status_ms:
         return False
     manifest = window.manifest
     for spec in manifest.service:
@@ -153,7 +153,7 @@ def is_widespread_failure(window: SlidingWindow, service: ServiceName, now_ms: i
 
     Restarting one service does not fix a shared cause, such as an overloaded machine or a locked table.
     """
-    if window.awaits_all or not window.bad_answers(service, 0, now_ms):
+    if window.cadence.health_ms or not window.bad_answers(service, 0, now_ms):
         return False  # In the demo, the detectors handle this case.
     if window.dead_for(service, now_ms)[0] or window.is_halted(service, now_ms):
         return False

@@ -32,6 +32,7 @@ from engine.core.lifecycle import (
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
 from engine.core.types import ServiceName, SignalKind
 from engine.telemetry.active_anomalies import AnomalySource
+from engine.telemetry.cadence import Cadence, cadence_of
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.check_results import CheckResults
 from engine.telemetry.cpu_starvation import CpuStarvation
@@ -120,13 +121,19 @@ class SlidingWindow:
     """The recent telemetry of one agent: calls, health checks, status, logs and alerts."""
 
     def __init__(
-        self, manifest: Manifest, *, awaits_all: bool = True, watch: AnomalySource | None = None
+        self,
+        manifest: Manifest,
+        *,
+        awaits_all: bool = True,
+        watch: AnomalySource | None = None,
+        cadence: Cadence | None = None,
+        is_rehearsal: bool = False,
     ) -> None:
         """Create an empty sliding window for the telemetry of the services in ``manifest``.
 
-        For the demo shop, which always reports both, service status and call counts are required
-        from the start (``awaits_all``). For a user's services, a source is expected only after it
-        has first reported. An anomaly detector can be attached (``watch``).
+        ``cadence`` has the intervals that the sources declare. Without it, the released argument
+        ``awaits_all`` selects the demo shop (true) or a user's fleet. An anomaly detector can be
+        attached (``watch``).
         """
         self.watch = watch
         """Anomaly detector for metrics, spans and log lines, or None if its results are not needed."""
@@ -165,8 +172,10 @@ class SlidingWindow:
         )
         self._newcomers: dict[ServiceName, UnlistedService] = {}
         self._first_ms: int | None = None
-        self.awaits_all = awaits_all
-        """Whether status and link data are required even before they first arrive."""
+        is_demo = awaits_all and cadence is None
+        self.cadence = cadence or cadence_of(is_demo=is_demo)
+        self.is_rehearsal = is_rehearsal or is_demo
+        """Whether the fleet is the demo shop, into which drills inject the same faults again and again."""
         self._misses: deque[MissedScrape] = deque(maxlen=MAX_MISSES)
         self._doubted: dict[str, int] = {}
         """Time of each source's latest missed scrape."""
@@ -188,6 +197,15 @@ class SlidingWindow:
         """Tracks whether this agent was starved of CPU."""
         self.provenance = self.hearsay = Provenance()
         """Tracks which recent data came through the relay. ``hearsay`` is its former name."""
+
+    @property
+    def awaits_all(self) -> bool:
+        """Whether all sources declare their cadence. This is a released name; use ``cadence``."""
+        return all(self.cadence)
+
+    @awaits_all.setter
+    def awaits_all(self, is_demo: bool) -> None:
+        self.cadence, self.is_rehearsal = cadence_of(is_demo=is_demo), is_demo
 
     def follow(self, manifest: Manifest) -> None:
         """Switch to a new manifest, keeping the data of the services that remain."""
@@ -262,7 +280,7 @@ class SlidingWindow:
             if step.internal_errors:
                 target = ServiceName(step.target)
                 self._note_error(target, status_reason(500), step.from_ms, step.at_ms)
-        if self._first_ms is None and not self.awaits_all:
+        if self._first_ms is None and not self.cadence.calls_ms:
             self._first_ms = seen.at_ms
 
     def _add_service(self, seen: ServiceMetricsObservation) -> None:
@@ -276,7 +294,7 @@ class SlidingWindow:
     def _add_lines(self, seen: LogObservation) -> None:
         if not self._add_to(self._logs, seen):
             return
-        if self.history.logs_from_s is None and not self.awaits_all:
+        if self.history.logs_from_s is None and not self.cadence.calls_ms:
             # The logs were followed from the start; they were just empty.
             self.history.logs_from_s = (self._first_ms or seen.at_ms) / 1_000
         self._keep(seen, min(seen.count, MAX_LINES))
@@ -307,7 +325,7 @@ class SlidingWindow:
             self.late_dropped += 1
             return False
         ring.append(seen)
-        if self._first_ms is None and not self.awaits_all:
+        if self._first_ms is None and not self.cadence.calls_ms:
             self._first_ms = seen.at_ms  # This may be the fleet's only telemetry.
         return True
 
@@ -323,7 +341,7 @@ class SlidingWindow:
         """Add a raw metric point, log record or span to the longer history that diagnosis uses."""
         if record.service in self._health:
             self._keep(record)
-            if self._first_ms is None and not self.awaits_all:
+            if self._first_ms is None and not self.cadence.calls_ms:
                 self._first_ms = round(record.t * 1_000)
         else:
             self.unknown_dropped += 1
@@ -347,11 +365,11 @@ class SlidingWindow:
             self._out_of_files_ms[seen.service] = seen.at_ms if seen.share >= 1 else 0
         if self.outlook.add(seen.at_ms / 1_000, seen.service, seen.kind, seen.share):
             self._keep(level_of(seen))
-            if self._first_ms is None and not self.awaits_all:
+            if self._first_ms is None and not self.cadence.calls_ms:
                 self._first_ms = seen.at_ms
 
     def _add_status(self, seen: StatusObservation) -> None:
-        if self._first_ms is None and not (self._links and self.awaits_all):
+        if self._first_ms is None and not (self._links and self.cadence.calls_ms):
             self._first_ms = seen.at_ms
         for status in seen.status.services:
             ring = self._alive.get(status.name)
@@ -426,7 +444,7 @@ class SlidingWindow:
     def _untold_life(self, status: ServiceStatus) -> ProcessLifecycle | None:
         """Infer a service's lifecycle state from its process start time, if the orchestrator gives none."""
         run = status.generation
-        if self.awaits_all or not status.alive or run is None or not run.started_ms:
+        if self.is_rehearsal or not status.alive or run is None or not run.started_ms:
             return None
         again = bool(status.last_exit)
         return ProcessLifecycle(
@@ -511,7 +529,7 @@ class SlidingWindow:
                 continue
             # With checks a minute apart, the startup time is known only if an earlier check ran
             # during startup.
-            is_timed = self.awaits_all or (before_ms or 0) > view.life.since_ms
+            is_timed = self.cadence.health_ms > 0 or (before_ms or 0) > view.life.since_ms
             self._lives[name] = with_healthy_response(view, asked_ms, at_ms, is_timed=is_timed)
 
     def _meet(self, status: ServiceStatus, at_ms: int) -> None:
@@ -586,8 +604,8 @@ class SlidingWindow:
         only configured source.
         """
         status_ms, links_ms = self.status_age_ms(now_ms), self.links_age_ms(now_ms)
-        if self.awaits_all:
-            ages = [status_ms, links_ms] if self._links else [status_ms]
+        if self.cadence.status_ms:
+            ages = [status_ms, links_ms] if self._links and self.cadence.calls_ms else [status_ms]
             return any(age is None or age > STALE_MS for age in ages)
         lost = status_ms is not None and status_ms > STALE_MS
         if not lost or (links_ms is not None and links_ms <= STALE_MS):
@@ -748,7 +766,7 @@ class SlidingWindow:
         found = [seen.answer for seen in ring if from_ms <= seen.at_ms <= to_ms]
         if (
             found
-            or self.awaits_all
+            or self.cadence.health_ms
             or not ring
             or not to_ms - CHECK_VALID_MS <= ring[-1].at_ms <= to_ms
         ):

@@ -9,6 +9,7 @@ from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.types import AgentId, LedgerEntry, Operation
 from engine.recording.file import IncidentRecording
 from engine.recording.inputs import EntryApplied, Input, InputsDropped, RawRecord, TelemetryReset
+from engine.telemetry.cadence import cadence_of
 from engine.telemetry.sliding_window import SlidingWindow
 from lab.bench.virtual_swarm import InMemoryStatementLog
 from lab.replay.ledger import UncheckedKeys
@@ -52,6 +53,10 @@ class VirtualAgent:
         return self._planner.step(Now(now_ms, now_ms)) if self._schedule.take_turn(now_ms) else []
 
     def _new_window(self) -> SlidingWindow:
-        window = create_window(self._machine.manifest, awaits_all=self._recording.is_demo)
+        window = create_window(
+            self._machine.manifest,
+            cadence=cadence_of(is_demo=self._recording.is_demo),
+            is_rehearsal=self._recording.is_demo,
+        )
         window.alerts_last_ms = self._recording.alerts_last_ms or window.alerts_last_ms
         return window

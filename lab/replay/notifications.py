@@ -22,6 +22,7 @@ from engine.server.change_intake import ChangeIntake
 from engine.server.change_views import ChangeViews
 from engine.server.finding_texts import FindingTexts
 from engine.server.notifier_client import situation_of
+from engine.telemetry.cadence import cadence_of
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 from lab.replay.ledger import VirtualLedger
@@ -45,7 +46,11 @@ class VirtualEngine:
         self._ledger = ledger
         self._machine = machine = ledger.machine
         self._clock = _VirtualClock()
-        self._window = SlidingWindow(machine.manifest, awaits_all=recording.is_demo)
+        self._window = SlidingWindow(
+            machine.manifest,
+            cadence=cadence_of(is_demo=recording.is_demo),
+            is_rehearsal=recording.is_demo,
+        )
         self._projection = Projection(machine, self._window, recording.resources)
         self._findings = FindingTexts(scratch / "ledger.sqlite", machine)
         self._changes = ChangeIntake(

@@ -37,7 +37,7 @@ def suspected_change(
     """
     if not window.changes.suspicions:
         return None
-    if window.awaits_all and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
+    if window.is_rehearsal and any(it.signal.kind is SignalKind.FILES for it in incident.anomalies):
         return None  # No verdict covers a leak of files, which the demo shop rolls back unjudged.
     near = _possible_causes(incident, machine)
     # An incident that was opened for a requested undo may share its cause with an escalated one.

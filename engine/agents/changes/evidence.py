@@ -130,7 +130,7 @@ class EvidenceCollector:
             and window.is_answered_well(service, readings.settled_ms),
             has_worked=self._has_worked,
             # The demo shop switches to a release only when its process is ready.
-            has_started=window.awaits_all and not is_dead,
+            has_started=window.is_rehearsal and not is_dead,
             is_proxy=self._is_proxy(readings),
             start_ms=max(START_MS, view.life.may_take_ms, START_TIME_FACTOR * view.longest_ms)
             if view is not None

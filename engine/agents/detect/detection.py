@@ -320,7 +320,7 @@ def _liveness_anomalies(
     over_ms: int = 0,
 ) -> list[Anomaly]:
     found = []
-    permilles = _UNHEALTHY_PERMILLE if window.awaits_all else FAILED_PROBE_PERMILLE
+    permilles = _UNHEALTHY_PERMILLE if window.cadence.health_ms else FAILED_PROBE_PERMILLE
     runs = {
         spec.name: _failed_checks_since(
             window, spec.name, now_ms, max(over_ms, calm.get(spec.name, 0))
@@ -336,7 +336,7 @@ def _liveness_anomalies(
         others_ill = all_ill - (runs[spec.name] > 0)
         # If most other services also fail their checks, this agent is the slow one. That does not
         # apply to probing in rotation, which already waits and retries.
-        if not window.awaits_all or others_ill * 2 <= len(runs) - 1:
+        if not window.cadence.health_ms or others_ill * 2 <= len(runs) - 1:
             permille = max(permille, permilles[min(runs[spec.name], len(permilles) - 1)])
         if window.halted_for_ms(spec.name, now_ms) >= HALTED_MS:
             permille = max(permille, EXPLICIT_EVIDENCE_PERMILLE)
@@ -406,7 +406,7 @@ def _failed_checks_since(
     """
     if is_stopped(window, service):
         return 0
-    if not window.awaits_all:
+    if not window.cadence.health_ms:
         return len(window.bad_answers(service, calm_ms, now_ms))
     run = _failed_check_streak(window, service, now_ms)
     return min(run, len(window.answers(service, calm_ms, now_ms))) if calm_ms else run

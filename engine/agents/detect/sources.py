@@ -38,7 +38,7 @@ DIGEST_BYTES = 8
 
 def sources_of(window: SlidingWindow, anomalies: Iterable[Anomaly]) -> tuple[SymptomSource, ...]:
     """Return the alerts, health checks, probes and orchestrator reports that showed ``anomalies``."""
-    if window.awaits_all:
+    if window.cadence.health_ms:
         return ()
     found = dict.fromkeys(
         source for anomaly in anomalies for source in _signal_sources(window, anomaly.signal)

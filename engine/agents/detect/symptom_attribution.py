@@ -178,7 +178,7 @@ class SymptomAttributor:
 
         The onset counts, even if the anomaly was reported later.
         """
-        soon_ms = SYMPTOM_DELAY_MS if self._window.awaits_all else PROBED_SYMPTOM_DELAY_MS
+        soon_ms = SYMPTOM_DELAY_MS if self._window.cadence.health_ms else PROBED_SYMPTOM_DELAY_MS
         for it in anomalies:
             signal = it.signal
             within_ms = soon_ms + self._window.lag_ms((signal.service,))

@@ -100,7 +100,7 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
         for it in plan.actions
     )
     # Drills inject the same fault into the demo shop again and again.
-    if not (only_revives or window.awaits_all) and relapsed_incidents(machine, view.incident):
+    if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
     if machine.law.fold >= 5:
         return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))

@@ -244,7 +244,7 @@ def _is_in_process(hypothesis: Hypothesis, status: ServiceStatus, view: Readings
             return not _is_cut_off(hypothesis, view)
         case FaultKind.USED_UP:
             # The demo shop's stores are never restarted for this.
-            is_spared = view.window.awaits_all and _is_store(
+            is_spared = view.window.is_rehearsal and _is_store(
                 hypothesis.service, view.window.manifest
             )
             has_holder = any(not it.waiting for it in status.blockers) or any(
@@ -266,7 +266,7 @@ def has_own_symptoms(hypothesis: Hypothesis, window: SlidingWindow) -> bool:
     On a user's fleet, user impact may be the only symptom. A service is not restarted merely
     because it logs more or uses less CPU at that time.
     """
-    if window.awaits_all or hypothesis.kind not in UNHEALTHY_KINDS:
+    if window.cadence.calls_ms or hypothesis.kind not in UNHEALTHY_KINDS:
         return True
     signals = [it.signal for it in hypothesis.evidence]
     return any(it.kind in DIRECT_SIGNAL_KINDS or it.caller for it in signals)
@@ -285,7 +285,7 @@ def is_only_host_overload(
 
 def may_roll_back(window: SlidingWindow, service: ServiceName, hypothesis: Hypothesis) -> bool:
     """Check whether ``RollBack`` may act. Only in the demo shop does a predicted leak need no verdict."""
-    is_demo_leak = window.awaits_all and hypothesis.kind is FaultKind.LEAK
+    is_demo_leak = window.is_rehearsal and hypothesis.kind is FaultKind.LEAK
     return is_demo_leak or allows_rollback(window, service)
 
 

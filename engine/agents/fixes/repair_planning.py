@@ -210,7 +210,7 @@ def _contradicts_liveness(hypothesis: Hypothesis, window: SlidingWindow, now_ms:
     gone = window.dead_for(hypothesis.service, now_ms)[0] >= 1
     answers = window.answers(hypothesis.service, now_ms - 3_500, now_ms)
     well = len(answers) >= 2 and all(answer is HealthCheckResult.WELL for answer in answers)
-    if not window.awaits_all:
+    if not window.cadence.health_ms:
         # A user's fleet is probed rarely, so a single success is enough.
         well = bool(answers) and window.is_answered_well(hypothesis.service, now_ms - 3_500)
     if hypothesis.kind is FaultKind.HANG and window.is_halted(hypothesis.service, now_ms):

@@ -87,7 +87,7 @@ def _changes_to(
             life.ordered_ms or life.since_ms
         )  # This time stays the same while the new process has yet to start.
         yield ServiceChangeObserved(service, _ALTERATION_BY_STATE[life.state], life.by, at_ms)
-    if not window.awaits_all and status is not None and len(status.changes) > 1:
+    if not window.is_rehearsal and status is not None and len(status.changes) > 1:
         before, now = status.changes[-2:]
         by = ChangeInitiator.DEPLOYMENT
         yield ServiceChangeObserved(

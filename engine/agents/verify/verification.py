@@ -53,7 +53,9 @@ def is_over(
     own = [
         it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
     ]
-    if not window.awaits_all and not probes_show_recovery(window, own, since_ms, doubts=doubts):
+    if not window.cadence.health_ms and not probes_show_recovery(
+        window, own, since_ms, doubts=doubts
+    ):
         return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes

@@ -217,7 +217,7 @@ def _assess_by_logs(
 
 def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether the orchestrator reports a service as down or this agent's probes time out."""
-    is_dead = not window.awaits_all and window.dead_for(service, now_ms)[0] >= 2
+    is_dead = not window.cadence.health_ms and window.dead_for(service, now_ms)[0] >= 2
     return is_dead or gets_no_answer(window, service, now_ms)
 
 

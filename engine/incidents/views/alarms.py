@@ -90,7 +90,7 @@ def escalation_alarms(
     agents may not run them.
     """
     alarms = []
-    is_own = window is not None and not window.awaits_all
+    is_own = window is not None and not window.is_rehearsal
     for incident in council.open_incidents:
         if incident.status is IncidentStatus.OBSERVED:
             why, remedy = (
@@ -343,7 +343,7 @@ def _with_current_state(
         remedy = f"check the log of {best.service}"
         why = "the service keeps failing and logs an error"
         return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=template)
-    if window is not None and not window.awaits_all and window.status(best.service) is None:
+    if window is not None and not window.cadence.status_ms and window.status(best.service) is None:
         return msgspec.structs.replace(
             alarm, why="no way to restart or change the service is configured"
         )

@@ -3,6 +3,7 @@
 A user who is waiting for a plan needs to see both its progress and what is holding it up.
 """
 
+from engine.agents.fixes.past_attempts import rejected_actions
 from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
@@ -29,6 +30,8 @@ def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMach
             progress = request_progress(request, council)
             if progress.stage is RequestStage.NOT_DONE:
                 return progress.message
+        if rejected_actions(incident, council) and not incident.attempt.may_have_acted:
+            return _timeout_reason(incident, council) or "an operator rejected the fix"
         return _timeout_reason(incident, council)
     service = council.worked_on(incident)
     if service is not None:
@@ -67,6 +70,8 @@ def approval_reason(incident: IncidentLifecycleState, council: IncidentStateMach
         return f"the API client {request.author} requested it, so it needs an operator's approval"
     if council.declaration_of(incident.key) is not None:
         return "the incident was declared, so every fix needs an operator's approval"
+    if incident.key in council.follow_ups:
+        return "people are already handling the incident, so every fix needs an operator's approval"
     if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
         return "this kind of fix needs an operator's approval until it has fixed this service once and that fix has lasted"
     return "the policy requires an operator's approval"

@@ -35,7 +35,7 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
 
     The caller passes the services that the settings link to a container, process or other resource.
     """
-    if window.awaits_all:
+    if window.cadence.status_ms:
         return ["the engine's telemetry is stale"] if _has_gone_blind(window, now_ms) else []
     unknown = [it for it in window.manifest.service if not window.knows_status(it.name, now_ms)]
     never = [it for it in unknown if it.name not in bound and not it.place]
@@ -64,7 +64,7 @@ def with_coverage(
 
     In the demo, the rows are returned unchanged.
     """
-    if window.awaits_all:
+    if window.cadence.status_ms:
         return dict(rows)
     in_calls = _in_calls(window, now_ms)
     return {

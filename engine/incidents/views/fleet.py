@@ -151,7 +151,7 @@ def _service_row(
     health, note = _health(spec.name, status, window, now_ms)
     if health is not Health.BROKEN and window.alerts(spec.name):
         health, note = Health.WARN, "alert firing"
-    told = not window.awaits_all and together.attempts > 0
+    told = not window.cadence.calls_ms and together.attempts > 0
     work = _ongoing_operation(spec.name, window, now_ms)
     if not work and (health is not Health.UNKNOWN or told):
         # Failing requests can only worsen the health that alerts and health checks report.
@@ -196,8 +196,8 @@ def _health(
     """Return a service's health and a note, from its orchestrator and health checks only."""
     answers = window.answers(name, now_ms - SPAN_MS, now_ms)[-2:]
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
-        if window.awaits_all or not answers:
-            return Health.UNKNOWN, "" if window.awaits_all else "no status"
+        if window.cadence.status_ms or not answers:
+            return Health.UNKNOWN, "" if window.cadence.status_ms else "no status"
     elif work := _ongoing_operation(name, window, now_ms):
         return Health.WARN, work
     elif has_quit(window, name):
@@ -214,7 +214,7 @@ def _health(
         return Health.BROKEN, f"exited: {status.exit}" if status.exit else "not running"
     elif idle := _why_idle(name, window, now_ms):
         return Health.BROKEN, idle
-    if not window.awaits_all:
+    if not window.cadence.health_ms:
         answers = window.bad_answers(name, 0, now_ms)[:2]  # They can be minutes apart.
     # One failed check may be caused by the host. Two in a row point to the service.
     is_same = len(answers) == 2 and answers[0] is answers[1]

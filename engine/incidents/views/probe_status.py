@@ -76,7 +76,7 @@ class UserProbeTracker:
         the demo, the rows count real requests and are returned unchanged.
         """
         found = dict(rows)
-        if window.awaits_all:
+        if window.cadence.health_ms:
             return found
         if self._told_ms and is_discontinuous(now_ms - self._told_ms):
             self._since, self._well_ms = {}, {}

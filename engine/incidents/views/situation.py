@@ -234,6 +234,9 @@ def _build_failure(
         NotificationStage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     )
     activity = _activity(incident, stage, alarm, council, no_plan)
+    is_revised = incident.attempt.number in council.follow_up_of(incident.key).revised
+    if is_revised and stage is NotificationStage.MENDING and incident.status not in _PLAN_CHOSEN:
+        stage = NotificationStage.PEOPLE  # A plan that fails the vote must not page a second time.
     step = _first_step(incident, stage, alarm, council, account, undone)
     actions = _suggested_actions(incident, stage, alarm, council, resources, window, now_ms, undone)
     if account.declared_by and 0 < account.severity <= MAX_PAGING_SEVERITY:
@@ -243,7 +246,7 @@ def _build_failure(
         activity, step = f"is waiting for an operator: {advice[0]}", capitalize_first(advice[1])
     has_returned = bool(relapsed_incidents(council, incident))
     # Drills inject the same fault into the demo shop again and again.
-    if has_returned and not (window is not None and window.awaits_all):
+    if has_returned and not (window is not None and window.is_rehearsal):
         if (returned := describe_approval_reason(FAULT_RETURNED)) not in activity:
             activity += f"; {returned}"
         if stage is NotificationStage.MENDING and _is_fixed_unattended(incident):

@@ -213,7 +213,7 @@ class Projection:
             beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},
             # The engine probes rarely, so the agents' findings take precedence.
             services=services
-            if self._window.awaits_all
+            if self._window.cadence.health_ms
             else with_incident_health(services, council),
             links=links,
             agents=agents,

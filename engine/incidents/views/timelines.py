@@ -26,11 +26,13 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.codec import Malformed, encode
 from engine.core.types import (
     AgentId,
+    AssessmentExplained,
     AssessmentVerdict,
     AttemptApproved,
     AttributeReported,
     Digest,
     EntryTimes,
+    FactsRecorded,
     IncidentKey,
     IncidentRecovered,
     IncidentWorsened,
@@ -42,6 +44,7 @@ from engine.core.types import (
     StepTimedOut,
     UndoStepExecuted,
 )
+from engine.diagnosis.records import RECORD_KINDS
 from engine.incidents.views.blockers import approval_reason
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.operation_text import describe
@@ -368,6 +371,8 @@ class IncidentTimelines:
         kind, who, operation = happening.kind, str(happening.author), happening.operation
         if kind in _SHOWN_BY_EFFECT or isinstance(operation, AttributeReported):
             return None
+        if self._is_only_explained(operation):
+            return None
         if kind == "attribute":
             text = _ATTRIBUTE_TEXTS.get(happening.note)
             return (RECOVERY, "council", text) if text else None
@@ -387,6 +392,16 @@ class IncidentTimelines:
         if kind == "attempt" and happening.note == _NO_PLAN:
             return None  # Nothing was tried. Only the escalation is worth showing.
         return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
+
+    def _is_only_explained(self, operation: Operation | None) -> bool:
+        """Check whether ``operation`` is a detail that only ``incident explain`` shows."""
+        if isinstance(operation, AssessmentExplained):
+            incident = self._council.incidents.get(operation.incident)
+            return incident is None or not any(
+                (it := request.proposal_in(incident)) and it.digest == operation.proposal
+                for request in self._council.handling_of(incident.key).requests
+            )
+        return isinstance(operation, FactsRecorded) and operation.kind in RECORD_KINDS
 
     def _consequence(self, happening: StateEvent, key: IncidentKey | None) -> str:  # noqa: C901 -- one case for each event
         incident = self._council.incidents.get(key) if key is not None else None
