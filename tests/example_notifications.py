@@ -38,8 +38,8 @@ from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage, lines_of
-from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import ScreenState, SloRow
+from engine.summary.impact import ImpactTracker
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (

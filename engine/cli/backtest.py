@@ -18,16 +18,16 @@ from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 
 if TYPE_CHECKING:
-    from engine.incidents.backtest.analysis import BacktestFleet, BacktestIncident, CountedLogLine
-    from engine.incidents.backtest.comparison import ComparedIncident
-    from engine.incidents.backtest.fleet_history import FleetHistory
-    from engine.incidents.backtest.past_alerts import Firing, PastAlert
-    from engine.incidents.backtest.prometheus_client import DownloadedHistory
-    from engine.incidents.backtest.query_plan import TimeChunk
-    from engine.incidents.backtest.report import BacktestDataBasis, BacktestReport
-    from engine.incidents.backtest.response_cache import PrometheusResponseCache
-    from engine.incidents.backtest.responses import PrometheusSeries, SampleGrid
-    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.backtest.analysis import BacktestFleet, BacktestIncident, CountedLogLine
+    from engine.backtest.comparison import ComparedIncident
+    from engine.backtest.fleet_history import FleetHistory
+    from engine.backtest.past_alerts import Firing, PastAlert
+    from engine.backtest.prometheus_client import DownloadedHistory
+    from engine.backtest.query_plan import TimeChunk
+    from engine.backtest.report import BacktestDataBasis, BacktestReport
+    from engine.backtest.response_cache import PrometheusResponseCache
+    from engine.backtest.responses import PrometheusSeries, SampleGrid
+    from engine.backtest.source_coverage import SourceCoverage
     from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
     from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
@@ -195,16 +195,16 @@ def _settings_path(args: argparse.Namespace) -> Path:
 def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     import platformdirs
 
+    from engine.backtest.charts import incident_charts, overview_charts
+    from engine.backtest.comparison import match_with_alerts, unmatched_alerts
+    from engine.backtest.fleet_history import merge_releases, merge_starts
+    from engine.backtest.incidents import find_incidents
+    from engine.backtest.past_alerts import STARTED
+    from engine.backtest.prometheus_client import download_history
+    from engine.backtest.query_plan import TimeChunk
+    from engine.backtest.report import BacktestReport, headline
+    from engine.backtest.response_cache import PrometheusResponseCache
     from engine.cli.backtest_inputs import BacktestInputs, read_local_history
-    from engine.incidents.backtest.charts import incident_charts, overview_charts
-    from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
-    from engine.incidents.backtest.fleet_history import merge_releases, merge_starts
-    from engine.incidents.backtest.incidents import find_incidents
-    from engine.incidents.backtest.past_alerts import STARTED
-    from engine.incidents.backtest.prometheus_client import download_history
-    from engine.incidents.backtest.query_plan import TimeChunk
-    from engine.incidents.backtest.report import BacktestReport, headline
-    from engine.incidents.backtest.response_cache import PrometheusResponseCache
     from engine.incidents.postmortem.escaping import plain
     from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
     from engine.telemetry.service_names import ServiceNames
@@ -312,7 +312,7 @@ class _BacktestJob(NamedTuple):
 
 def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
     """Return how far back a backtest input such as alerts or releases goes: its earliest timestamp."""
-    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.backtest.source_coverage import SourceCoverage
 
     return [SourceCoverage(source, min(times, default=None))]
 
@@ -321,11 +321,11 @@ def _analyze_all(
     past: "DownloadedHistory", history: "FleetHistory", lines: Sequence["CountedLogLine"]
 ) -> list["BacktestIncident"]:
     """Run the anomaly detector on all time slices of the history in parallel, and merge the results."""
+    from engine.backtest.analysis import BacktestFleet, merge_recurrences
+    from engine.backtest.log_counts import lines_between
+    from engine.backtest.query_plan import TRANSACTION_AGE
+    from engine.backtest.symptoms import is_judged
     from engine.cli.parallel import parallel_map
-    from engine.incidents.backtest.analysis import BacktestFleet, merge_recurrences
-    from engine.incidents.backtest.log_counts import lines_between
-    from engine.incidents.backtest.query_plan import TRANSACTION_AGE
-    from engine.incidents.backtest.symptoms import is_judged
 
     rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
     fleet = BacktestFleet(past.services, past.calls, rates)
@@ -351,7 +351,7 @@ def _analyze_all(
 
 
 def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
-    from engine.incidents.backtest.analysis import detect_incidents
+    from engine.backtest.analysis import detect_incidents
 
     return detect_incidents([job.grid], job.lines, job.fleet, job.changes, job.step_s, job.from_s)
 
@@ -359,7 +359,7 @@ def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
 def _grid(
     past: "DownloadedHistory", kept: "PrometheusResponseCache", stretch: "TimeChunk"
 ) -> "SampleGrid":
-    from engine.incidents.backtest.responses import build_sample_grid
+    from engine.backtest.responses import build_sample_grid
 
     plan = past.plan
     answers = (
@@ -377,9 +377,9 @@ def _fleet_history(
     starts: Sequence["ChangeEvent"],
 ) -> "FleetHistory":
     """Load the downloaded metrics of the whole period, and add the fleet's events."""
-    from engine.incidents.backtest.fleet_history import FleetHistory, join_grids
-    from engine.incidents.backtest.proposals import looks_stateful
-    from engine.incidents.backtest.workload_history import SCALED
+    from engine.backtest.fleet_history import FleetHistory, join_grids
+    from engine.backtest.proposals import looks_stateful
+    from engine.backtest.workload_history import SCALED
 
     def grids() -> Iterator["SampleGrid"]:
         progress, began_s = _BacktestProgress("periods loaded"), time.monotonic()
@@ -412,13 +412,13 @@ def _alerts_and_starts(
     Returns:
         The alerts, sentences on the alerts that were left out, and the service starts.
     """
-    from engine.incidents.backtest.past_alerts import (
+    from engine.backtest.past_alerts import (
         alerts_of,
         left_out_alerts,
         parse_firings,
         starts_of,
     )
-    from engine.incidents.backtest.query_plan import ALERTS
+    from engine.backtest.query_plan import ALERTS
 
     plan, fired, started = past.plan, list["Firing"](), list["PrometheusSeries"]()
     label_sets = list[dict[str, str]]()
@@ -446,7 +446,7 @@ def _basis(
     reached: Sequence["SourceCoverage"],
     history: "FleetHistory",
 ) -> "BacktestDataBasis":
-    from engine.incidents.backtest.report import BacktestDataBasis
+    from engine.backtest.report import BacktestDataBasis
 
     plan, left_out = past.plan, [str(it) for it in past.left_out]
     if plan.left_out:
@@ -475,7 +475,7 @@ def _basis(
 
 
 def _write(report: "BacktestReport", outs: Sequence[Path]) -> None:
-    from engine.incidents.backtest.report import as_json, render_html, render_markdown
+    from engine.backtest.report import as_json, render_html, render_markdown
 
     for path in outs:
         kind = FORMATS[path.suffix.lower()]
@@ -498,8 +498,8 @@ def _settings(
     label: str,
 ) -> str:
     """Return the text of a TOML settings file that is recommended for the backtested services."""
-    from engine.incidents.backtest.responses import build_sample_grid
-    from engine.incidents.backtest.settings_text import (
+    from engine.backtest.responses import build_sample_grid
+    from engine.backtest.settings_text import (
         SuggestedFleet,
         SuggestedLimit,
         achieved_slo_permille,

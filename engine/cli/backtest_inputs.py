@@ -10,9 +10,9 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 
 if TYPE_CHECKING:
-    from engine.incidents.backtest.analysis import CountedLogLine
-    from engine.incidents.backtest.past_alerts import PastAlert
-    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.backtest.analysis import CountedLogLine
+    from engine.backtest.past_alerts import PastAlert
+    from engine.backtest.source_coverage import SourceCoverage
     from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
 
@@ -39,8 +39,8 @@ class BacktestInputs:
 
     def read(self, names: "ServiceNames") -> tuple[list["ChangeEvent"], list["PastAlert"]]:
         """Return the past releases and on-call pages, matched to the given monitored services."""
-        from engine.incidents.backtest.tables import changes_in, pages_in
-        from engine.incidents.backtest.tags import releases_in
+        from engine.backtest.tables import changes_in, pages_in
+        from engine.backtest.tags import releases_in
 
         changes, told, path = list["ChangeEvent"](), list["PastAlert"](), Path()
         self.notes = []
@@ -73,8 +73,8 @@ def _tags(repository: Path) -> list[tuple[float, str, str]]:
 
 
 def _text(path: Path) -> str:
+    from engine.backtest.tables import text_of
     from engine.core.io.bounded_files import read_bounded_bytes
-    from engine.incidents.backtest.tables import text_of
 
     try:
         return text_of(
@@ -105,13 +105,13 @@ def read_local_history(
     Raises:
         CommandError: A log cannot be matched to a service.
     """
-    from engine.incidents.backtest.local_history import (
+    from engine.backtest.local_history import (
         read_container_events,
         read_journal,
         read_log,
     )
-    from engine.incidents.backtest.log_counts import LogLineCounter
-    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.backtest.log_counts import LogLineCounter
+    from engine.backtest.source_coverage import SourceCoverage
 
     tally, starts, reached = (
         LogLineCounter(from_s, to_s),

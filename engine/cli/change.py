@@ -22,7 +22,8 @@ from engine.core.types import ChangeKind, ChangeVerdict
 from engine.incidents.change_history import LATEST_MS, changes_with_prefix, logged_changes
 from engine.incidents.change_verification import find_change
 from engine.incidents.postmortem.escaping import plain
-from engine.notify.summary.change_text import (
+from engine.stream.changes import PENDING, ShownChange
+from engine.summary.change_text import (
     as_one_change,
     change_statement,
     describe_owner,
@@ -31,8 +32,7 @@ from engine.notify.summary.change_text import (
     undo_advice,
     verdict_label,
 )
-from engine.notify.summary.formatting import capitalize_first
-from engine.stream.changes import PENDING, ShownChange
+from engine.summary.formatting import capitalize_first
 
 __all__ = ["add_list_arguments", "add_show_arguments", "as_json", "run"]
 

@@ -14,10 +14,10 @@ from engine.core.types import Digest, RevertRequested
 from engine.incidents.change_status import ChangeStatus
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.views.undo_progress import UndoProgress, UndoStage
-from engine.notify.summary.change_text import undo_advice
-from engine.notify.summary.formatting import capitalize_first
 from engine.stream.changes import ShownChange
 from engine.stream.link import EngineUnavailable
+from engine.summary.change_text import undo_advice
+from engine.summary.formatting import capitalize_first
 
 __all__ = ["SUBMIT_TIMEOUT_S", "ChangeClient", "Progress"]
 

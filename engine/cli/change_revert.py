@@ -13,8 +13,8 @@ from engine.changes.revert.forges import RevertError, forge_for
 from engine.changes.revert.pull_requests import open_pull_request
 from engine.changes.revert.repository import RevertClone
 from engine.cli import CommandError
-from engine.notify.summary.change_text import describe_owner, manual_undo, verdict_label
 from engine.stream.changes import ShownChange
+from engine.summary.change_text import describe_owner, manual_undo, verdict_label
 
 __all__ = ["add_arguments", "prepare_revert"]
 

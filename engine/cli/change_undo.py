@@ -10,8 +10,8 @@ from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.views.undo_progress import UndoProgress, UndoStage
-from engine.notify.summary.change_text import describe_shown_change, is_from_git
 from engine.stream.changes import ShownChange
+from engine.summary.change_text import describe_shown_change, is_from_git
 
 __all__ = ["add_arguments", "describe_result", "run"]
 

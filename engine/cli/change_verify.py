@@ -20,9 +20,9 @@ from engine.incidents.change_status import ChangeStatus
 from engine.incidents.change_verification import NO_CHANGE, DeploymentWatch, Verification, verify
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.views.undo_progress import UndoProgress, UndoStage
-from engine.notify.summary.change_text import change_statement, undo_advice
-from engine.notify.summary.formatting import capitalize_first, format_time_span
 from engine.stream.changes import PENDING
+from engine.summary.change_text import change_statement, undo_advice
+from engine.summary.formatting import capitalize_first, format_time_span
 
 __all__ = ["add_arguments", "run"]
 

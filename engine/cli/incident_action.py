@@ -20,8 +20,8 @@ from engine.core.installation import COMMAND
 from engine.core.types import IncidentKey, ManualResolution, PlanRequested, RemediationPlan
 from engine.incidents.control_status import ControlStatus
 from engine.incidents.postmortem.escaping import plain
-from engine.notify.summary.requested_plans import RequestProgress, RequestStage
 from engine.stream.queries import OfferedAction
+from engine.summary.requested_plans import RequestProgress, RequestStage
 
 __all__ = ["add_arguments", "request_action", "run"]
 

@@ -154,7 +154,7 @@ def _queued(place: Path, wanted: str) -> Investigation:
 
 
 async def _investigate(args: argparse.Namespace, place: Path) -> Investigation:
-    from engine.incidents.investigations.runner import new_investigation, run_investigation
+    from engine.assistant.investigations.runner import new_investigation, run_investigation
 
     queued = _queued(place, args.queued) if args.queued else None
     ledger, incident = _find_incident(place, queued.incident if queued else args.incident)

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import platformdirs
 
+from engine.assistant.ask.tool_result_cache import result_cache_path
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.bootstrap import trust_directory
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.incidents.ask.tool_result_cache import result_cache_path
 from engine.incidents.postmortem.index import index_of
 from engine.incidents.runbooks.instance_search import runbook_directory
 from engine.incidents.runbooks.keyword_search import index_path

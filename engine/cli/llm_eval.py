@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from engine.assistant.investigations.cases import BUNDLED_CASES, KnownIncident, read_cases
 from engine.cli import CommandError
 from engine.cli.incident import WIDEST, terminal_width
 from engine.core.codec import Malformed
-from engine.incidents.investigations.cases import BUNDLED_CASES, KnownIncident, read_cases
 from engine.llm.model import short_name
 
 if TYPE_CHECKING:
-    from engine.incidents.investigations.measurement import CaseResult, PreparedCase
+    from engine.assistant.investigations.measurement import CaseResult, PreparedCase
     from engine.llm.investigation.record import Investigation
 
 __all__ = ["add_arguments", "run"]
@@ -74,7 +74,7 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: A file is invalid, or no model is available.
     """
-    from engine.incidents.investigations.measurement import prepare_cases
+    from engine.assistant.investigations.measurement import prepare_cases
 
     results: list[CaseResult] = []
     try:
@@ -106,8 +106,8 @@ def _selected(cases: Sequence[KnownIncident], names: Sequence[str]) -> list[Know
 async def _measure(
     args: argparse.Namespace, cases: "Sequence[PreparedCase]", results: "list[CaseResult]"
 ) -> None:
+    from engine.assistant.investigations.measurement import measure_case
     from engine.cli.temporary_llm_worker import temporary_llm_worker
-    from engine.incidents.investigations.measurement import measure_case
     from engine.llm.request_socket import WorkerGateway
 
     async with temporary_llm_worker(args.llm) as socket:

@@ -160,8 +160,8 @@ def _ledger(args: argparse.Namespace) -> Path:
 
 
 def _serve(args: argparse.Namespace) -> int:
+    from engine.assistant.mcp_tools.toolbox import InstanceToolbox
     from engine.cli.program import VERSION
-    from engine.incidents.mcp_tools.toolbox import InstanceToolbox
     from engine.llm.mcp.messages import MAX_BYTES
     from engine.llm.mcp.server import BlockingToolbox, McpServer
 
@@ -243,7 +243,7 @@ async def _ask(servers: "Mapping[str, ExternalMcpServerConfig]", args: argparse.
 
 
 def _incident(args: argparse.Namespace) -> "PastIncident":
-    from engine.incidents.mcp_tools.backend import select_incident
+    from engine.assistant.mcp_tools.backend import select_incident
     from engine.incidents.postmortem.history import IncidentHistory
 
     past = IncidentHistory(_ledger(args))

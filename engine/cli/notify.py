@@ -34,7 +34,6 @@ from engine.notify.dispatcher import DispatcherState
 from engine.notify.journal import DeliveryJournal
 from engine.notify.message import format_time_of_day
 from engine.notify.message import to_plain_line as message_plain
-from engine.notify.process import read_notifier_config
 from engine.notify.responses import NOTIFIER_AUTHOR
 from engine.notify.secrets import Secrets
 from engine.notify.settings import (
@@ -44,11 +43,12 @@ from engine.notify.settings import (
     NotifyConfig,
     read_notify_config,
 )
-from engine.notify.web.key import load_or_create_link_key
-from engine.notify.web.link_revocations import LinkRevocations
-from engine.notify.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 from engine.server.external_monitor.notifier import read_notify_settings
+from engine.server.notifier_process import read_notifier_config
 from engine.stream.local_instances import live_instances
+from engine.web.key import load_or_create_link_key
+from engine.web.link_revocations import LinkRevocations
+from engine.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 
 __all__ = ["add_arguments", "run"]
 

@@ -1,1 +1,1 @@
-"""Incidents as people see them: live views, postmortems, questions, runbooks and the backtest."""
+"""Incidents as people see them: live views, postmortems, explanations and runbooks."""

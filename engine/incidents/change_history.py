@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from engine.changes.store.change_log import find_changes, read_changes, read_coverage
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.notify.summary.change_text import for_llm, shown_change
 from engine.stream.changes import ShownChange, WhatChanged
+from engine.summary.change_text import for_llm, shown_change
 
 FILE_NAME = DataPaths(Path()).change_log.name
 PAGE = 200

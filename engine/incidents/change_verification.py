@@ -8,8 +8,8 @@ from engine.changes.verdicts.ids import Reason
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeKind, ChangeVerdict
-from engine.notify.summary.what_changed import SAME_DEPLOYMENT_MS
 from engine.stream.changes import PENDING, ShownChange
+from engine.summary.what_changed import SAME_DEPLOYMENT_MS
 
 NO_CHANGE = "no-change"
 """The verdict of a verification that found no change."""

@@ -10,9 +10,9 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.incident_opening import machine_subjects
 from engine.core.types import IncidentKey, PlanRequested
 from engine.incidents.views.offered_actions import offered_actions
-from engine.notify.summary.requested_plans import RequestProgress, request_progress
 from engine.remediation.resources.bindings import Binding
 from engine.stream.queries import OfferedAction
+from engine.summary.requested_plans import RequestProgress, request_progress
 from engine.telemetry.sliding_window import SlidingWindow
 
 

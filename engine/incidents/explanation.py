@@ -20,7 +20,7 @@ from engine.diagnosis.mechanisms import candidate_of
 from engine.diagnosis.model import WAIT_TEXTS
 from engine.diagnosis.records import CANDIDATE, WAIT
 from engine.diagnosis.rules import RULE_TEXTS
-from engine.notify.summary.phrases import describe_action
+from engine.summary.phrases import describe_action
 
 MAX_STEPS = 200
 MAX_CANDIDATES = 24

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from engine.core.codec import Malformed
 from engine.llm.mcp.tool_results import sanitize_line
-from engine.notify.summary.model import CommitRange
-from engine.notify.summary.phrases import join_with_and
+from engine.summary.model import CommitRange
+from engine.summary.phrases import join_with_and
 
 GIT_TIMEOUT_S = 5.0
 """Total timeout for all git commands of one lookup."""

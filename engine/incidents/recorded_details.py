@@ -2,7 +2,7 @@
 
 They are in a table of the state history's file. Like that history, they are size-limited, unsigned
 and only for display. They quote monitored systems, so an LLM receives them only through
-``engine.incidents.mcp_tools``.
+``engine.assistant.mcp_tools``.
 """
 
 import sqlite3

@@ -18,12 +18,12 @@ from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.commands import NO_BINDINGS
 from engine.incidents.views.summaries import recorded_summary
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import IncidentSummary, OffLedgerDetails
 from engine.remediation.resources.bindings import Binding
 from engine.stream.briefs import IncidentBrief  # noqa: TC001
 from engine.stream.findings import FindingsByIncident
 from engine.stream.state import IncidentRow, ScreenState
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import IncidentSummary, OffLedgerDetails
 from engine.telemetry.log_example_store import FILE_NAME, read_examples
 from engine.telemetry.log_examples import LogExample  # noqa: TC001
 

@@ -21,9 +21,9 @@ from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.incidents.recorded_details import SCHEMA as DETAILS_SCHEMA
 from engine.incidents.recorded_details import DetailKind, write_detail
 from engine.incidents.views.report import ProcessChange
-from engine.notify.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
 from engine.stream.changes import WhatChanged
 from engine.stream.state import ScreenState
+from engine.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
 
 RECORD_INTERVAL_MS = 1_000
 MAX_RECENT_RECORDS = 7_200

@@ -2,7 +2,7 @@
 
 A live engine uses this for changes and past incidents, and a replay for everything. Every method
 blocks. The answers quote monitored systems, so an LLM receives them only through the tools in
-``engine.incidents.mcp_tools``, which redact them.
+``engine.assistant.mcp_tools``, which redact them.
 """
 
 import sqlite3

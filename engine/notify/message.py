@@ -15,10 +15,10 @@ from engine.notify.engine_status import (
     NotificationField,
     NotificationStage,
 )
-from engine.notify.summary.formatting import capitalize_first, format_time_span
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
+from engine.summary.formatting import capitalize_first, format_time_span
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""

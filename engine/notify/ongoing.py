@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.message import NotificationMessage, to_plain_line
-from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
+from engine.summary.impact import MIN_IMPACT_PERMILLE
 
 MAX_TITLE = 100
 

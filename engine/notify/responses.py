@@ -21,7 +21,7 @@ from engine.core.types import (
 )
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.message import to_plain_line
-from engine.notify.summary.model import CALLED
+from engine.summary.model import CALLED
 
 NOTIFIER_AUTHOR = AuthorId("teller")
 """Author id under which the notifier submits people's responses.

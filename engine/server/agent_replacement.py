@@ -62,10 +62,10 @@ from engine.core.types import (
     PolicyChanged,
     Submission,
 )
-from engine.notify.web.address import web_address
 from engine.remediation.actuator.socket_reply import format_refusal
 from engine.server.command_outcomes import CommandOutcomeTracker
 from engine.server.device_links import DeviceLinks
+from engine.web.address import web_address
 
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
 

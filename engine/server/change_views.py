@@ -20,11 +20,11 @@ from engine.incidents.views.change_facts import change_warnings, with_changes
 from engine.incidents.views.undo_progress import UndoProgress, undo_obstacle, undo_progress
 from engine.notify.engine_status import ActiveWarning
 from engine.notify.message import to_plain_line
-from engine.notify.summary.change_text import diff_excerpt, shown_change, undo_reminders
-from engine.notify.summary.model import IncidentSummary  # noqa: TC001
 from engine.server.change_intake import MAX_RECENT, ChangeIntake
 from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
+from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders
+from engine.summary.model import IncidentSummary  # noqa: TC001
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.redaction import redact
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from engine.incidents.git_changes import commits_between
-from engine.notify.summary.model import CommitRange, IncidentSummary
+from engine.summary.model import CommitRange, IncidentSummary
 
 POLL_INTERVAL_S = 1.0
 RETRY_AFTER_S = 60.0

@@ -78,8 +78,6 @@ from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
 from engine.incidents.views.degraded_workloads import workload_warnings
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.user_actions import BindingsWithActions
 from engine.server.agent_replacement import AgentReplacementManager
@@ -117,6 +115,8 @@ from engine.stream.metrics import EngineMetric, process_metrics
 from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.state import Health, ScreenState
 from engine.stream.wire import Lane, LaneEvent
+from engine.summary.impact import ImpactTracker
+from engine.summary.traffic_impact import MeasuredTraffic
 from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.telemetry.buffer import TelemetryBuffer
 from engine.telemetry.cadence import cadence_of

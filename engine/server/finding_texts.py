@@ -6,13 +6,13 @@ from engine.checks.model import MAX_FINDINGS, CheckReport, FindingSeverity
 from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.incidents.finding_store import FindingStore, StoredFinding, read_findings
-from engine.notify.summary.findings import (
+from engine.stream.findings import ShownFinding
+from engine.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
     is_new_worst,
     ledger_findings,
     reported_finding,
 )
-from engine.stream.findings import ShownFinding
 from engine.telemetry.check_results import MAX_NODES
 
 SAVE_INTERVAL_MS = 5_000

@@ -23,8 +23,8 @@ from engine.notify.engine_socket import NotifierConnection
 from engine.notify.engine_status import CurrentUserImpact, EngineStatusReport, NotifierReply
 from engine.notify.responses import NOTIFIER_AUTHOR
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
-from engine.notify.summary.impact import ImpactTracker
 from engine.remediation.resources.bindings import Binding
+from engine.summary.impact import ImpactTracker
 from engine.telemetry.sliding_window import SlidingWindow
 
 POLL_INTERVAL_S = 0.25

@@ -26,13 +26,13 @@ from engine.incidents.views.summaries import (
     open_incident_summary,
 )
 from engine.incidents.views.trends import SPAN_MS, TrendRecorder
-from engine.notify.summary.builder import SummaryContext, build_summary, suspects_of
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import IncidentSummary
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.stream.changes import ShownChange
 from engine.stream.queries import ServiceDetails
 from engine.stream.state import GapRow, HostRow, IncidentRow, ScreenState
+from engine.summary.builder import SummaryContext, build_summary, suspects_of
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import IncidentSummary
 from engine.telemetry.sliding_window import SlidingWindow
 
 REFRESH_MS = 5_000

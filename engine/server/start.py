@@ -42,10 +42,8 @@ from engine.llm.settings import (
     with_deployment_defaults,
     write_worker_config,
 )
-from engine.notify.process import write_notifier_config
 from engine.notify.secrets import withhold_notifier_secrets
 from engine.notify.settings import NotifyConfig
-from engine.notify.web.hosting import serve_web_in_engine
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
@@ -54,9 +52,11 @@ from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.nodes.bus_access import BUS
 from engine.server.nodes.enrolment import hosted_anywhere
 from engine.server.notifier_client import notify_settings_of
+from engine.server.notifier_process import write_notifier_config
 from engine.server.web_process import write_web_config
 from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
+from engine.web.hosting import serve_web_in_engine
 
 __all__ = ["OPERATOR", "DistributedSetup", "run_engine", "start_launcher"]
 

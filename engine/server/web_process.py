@@ -13,11 +13,11 @@ from engine.core.process.parent_watch import shutdown_event
 from engine.core.process.until import run_until_event
 from engine.notify.channel_setup import zone_of
 from engine.notify.settings import NotifyConfig
-from engine.notify.site_socket import RemoteSite
-from engine.notify.web import device_routes
-from engine.notify.web.app import WebApp
-from engine.notify.web.hosting import engine_web_server
-from engine.notify.web.server import PageServer
+from engine.web import device_routes
+from engine.web.app import WebApp
+from engine.web.hosting import engine_web_server
+from engine.web.server import PageServer
+from engine.web.site_socket import RemoteSite
 
 
 def write_web_config(paths: DataPaths, config: NotifyConfig) -> None:

@@ -12,7 +12,7 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_ssm as ssm
 from aws_cdk.aws_bedrockagentcore import CfnHarness
 
-from engine.incidents.mcp_tools.toolbox import open_toolbox
+from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.llm.harness_turns import MAX_ITERATIONS, allowed_tools
 from engine.llm.investigation.conversation import MAX_REPLY_TOKENS
 from engine.llm.settings import LlmConfig

@@ -16,6 +16,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from engine.assistant.ask.briefing import build_llm_request
+from engine.assistant.ask.builtin_answer import AnswerFacts
+from engine.assistant.ask.lookup import EvidenceLookup
+from engine.assistant.ask.outliers import ServiceObservation
 from engine.core.codec import encode
 from engine.core.types import (
     HypothesisEvidence,
@@ -25,10 +29,6 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.ask.briefing import build_llm_request
-from engine.incidents.ask.builtin_answer import AnswerFacts
-from engine.incidents.ask.lookup import EvidenceLookup
-from engine.incidents.ask.outliers import ServiceObservation
 from engine.incidents.postmortem.model import CertificateRecord, EvidenceItem, Postmortem
 from engine.incidents.postmortem.wording import describe_reason
 from engine.llm.prompt import build_prompt

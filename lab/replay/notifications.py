@@ -14,7 +14,6 @@ from engine.notify.channel import Notification
 from engine.notify.delivery import DeliveryAction
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
-from engine.notify.summary.impact import ImpactTracker
 from engine.notify.warnings import WarningGrouper
 from engine.recording.file import IncidentRecording
 from engine.recording.inputs import Input
@@ -22,6 +21,7 @@ from engine.server.change_intake import ChangeIntake
 from engine.server.change_views import ChangeViews
 from engine.server.finding_texts import FindingTexts
 from engine.server.notifier_client import situation_of
+from engine.summary.impact import ImpactTracker
 from engine.telemetry.cadence import cadence_of
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow

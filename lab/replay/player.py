@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, AuthorId, IncidentKey, Operation
-from engine.notify.summary.model import IncidentSummary
 from engine.recording.file import IncidentRecording
 from engine.recording.inputs import Input
+from engine.summary.model import IncidentSummary
 from lab.replay.agents import VirtualAgent
 from lab.replay.ledger import VirtualLedger
 from lab.replay.notifications import VirtualEngine

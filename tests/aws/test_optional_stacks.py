@@ -12,7 +12,7 @@ import msgspec
 import pytest
 from botocore.stub import Stubber
 
-from engine.incidents.mcp_tools.toolbox import open_toolbox
+from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.llm.harness_turns import HarnessTarget
 from engine.llm.settings import (
     GUARDRAIL,

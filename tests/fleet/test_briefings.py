@@ -12,10 +12,10 @@ import aiohttp
 import pytest
 
 import main
+from engine.assistant.ask import external_context
+from engine.assistant.ask.flow import generate_answers
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.ask import external_context
-from engine.incidents.ask.flow import generate_answers
 from engine.llm.budget import LlmCostStore
 from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request_socket import serve_requests

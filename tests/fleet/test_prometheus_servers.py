@@ -13,14 +13,14 @@ from typing import NamedTuple
 
 import pytest
 
+from engine.backtest import prometheus_client
+from engine.backtest.query_plan import TimeChunk
+from engine.backtest.response_cache import PrometheusResponseCache
+from engine.backtest.responses import build_sample_grid
 from engine.checks.collector import CheckContext
 from engine.checks.model import FindingSeverity
 from engine.config.loader import manifest_of, prepare, settings_of
 from engine.core.paths import DataPaths
-from engine.incidents.backtest import prometheus_client
-from engine.incidents.backtest.query_plan import TimeChunk
-from engine.incidents.backtest.response_cache import PrometheusResponseCache
-from engine.incidents.backtest.responses import build_sample_grid
 from engine.server.executors import open_executor
 from engine.server.exporter_checks import ExporterCollector, exporter_collectors
 from engine.server.live_telemetry import LiveTelemetrySources

@@ -27,8 +27,8 @@ READ_BY_PEOPLE = (
 """The endings of the paths of other files whose text or comments people read."""
 FROZEN = {
     "charts/incident-commander/templates/_settings.tpl": ("}}doors{{",),
-    "engine/incidents/ask/concepts.py": ("thaw thawed", "mend mended"),
-    "engine/incidents/backtest/settings_text.py": ('name = "hindsight"',),
+    "engine/assistant/ask/concepts.py": ("thaw thawed", "mend mended"),
+    "engine/backtest/settings_text.py": ('name = "hindsight"',),
     "engine/incidents/views/timelines.py": ("council: {} more",),
     "engine/server/live_telemetry.py": ("door {}",),
     "engine/telemetry/adapters/listener.py": ("door {}",),

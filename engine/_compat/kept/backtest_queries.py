@@ -8,8 +8,7 @@ from itertools import accumulate
 
 from engine._compat.kept.prometheus_metrics import LABELS, request_metrics
 from engine.analysis.diagnosis.families import MetricCategory, family
-from engine.core.codec import Malformed
-from engine.incidents.backtest.query_plan import (
+from engine.backtest.query_plan import (
     ALERTS,
     CHUNK_LENGTHS_S,
     MAX_CHUNK_SAMPLES,
@@ -28,6 +27,7 @@ from engine.incidents.backtest.query_plan import (
     split_in_half,
     split_into_chunks,
 )
+from engine.core.codec import Malformed
 
 __all__ = [
     "ALERTS",

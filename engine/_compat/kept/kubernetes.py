@@ -20,6 +20,7 @@ from engine._compat.kept.former_judge.messages import MAX_CHARACTERS, NAME
 from engine._compat.kept.former_judge.objects import Service, Things
 from engine._compat.kept.former_judge.others import Other
 from engine._compat.kept.former_judge.syntax import REMARK
+from engine.kubernetes_diagnosis.state import Pod
 from engine.remediation.orchestrators.kubernetes.releases import release_of, without_template_hash
 from engine.remediation.orchestrators.kubernetes.rollouts import (
     Rollout,
@@ -27,7 +28,6 @@ from engine.remediation.orchestrators.kubernetes.rollouts import (
     rollouts_in,
     state_from_kubernetes,
 )
-from engine.remediation.orchestrators.kubernetes.state import Pod
 
 __all__ = [
     "ClaimSpec",

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.incidents.postmortem.model import FixAttempt, Impact, StageDurations
-from engine.notify.summary.builder import SummaryContext, build_summary
-from engine.notify.summary.formatting import format_time_span, summary_text
-from engine.notify.summary.model import UserImpact
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.formatting import format_time_span, summary_text
+from engine.summary.model import UserImpact
 
 
 def summary_of(

@@ -11,8 +11,8 @@ from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
 from engine.incidents.views.later_text import short_change_id
-from engine.notify.summary.formatting import capitalize_first
-from engine.notify.summary.model import SuspectedCause
+from engine.summary.formatting import capitalize_first
+from engine.summary.model import SuspectedCause
 from engine.telemetry.known_causes import CAUSES
 
 REPLACE = f"{COMMAND} admin replace-agent"

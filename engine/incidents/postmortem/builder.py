@@ -46,8 +46,9 @@ from engine.incidents.postmortem.wording import (
 from engine.incidents.views.incident import affects_users
 from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.summaries import agreed_anomalies
-from engine.notify.summary.builder import describe_hypothesis, suspects_of
-from engine.notify.summary.formatting import (
+from engine.stream.state import ScreenState, TimelineEntry
+from engine.summary.builder import describe_hypothesis, suspects_of
+from engine.summary.formatting import (
     broke,
     describe_problem,
     format_time_span,
@@ -55,10 +56,9 @@ from engine.notify.summary.formatting import (
     request_name,
     summary_text,
 )
-from engine.notify.summary.impact import MAX_GAP_MS
-from engine.notify.summary.model import IncidentSummary, SuspectedCause
-from engine.notify.summary.requested_plans import proposal_origin
-from engine.stream.state import ScreenState, TimelineEntry
+from engine.summary.impact import MAX_GAP_MS
+from engine.summary.model import IncidentSummary, SuspectedCause
+from engine.summary.requested_plans import proposal_origin
 from engine.symptoms.recovery import is_external_caller
 
 MAX_ANOMALIES = 6

@@ -7,15 +7,15 @@ from engine.core.installation import COMMAND
 from engine.incidents.postmortem.blocks import Block, Code, Paragraph
 from engine.incidents.postmortem.model import ActionItem
 from engine.incidents.views.change_facts import change_to_undo
-from engine.notify.summary.change_text import (
+from engine.stream.changes import WhatChanged
+from engine.summary.change_text import (
     as_one_change,
     describe_shown_change,
     manual_undo,
     shared_edits,
 )
-from engine.notify.summary.formatting import capitalize_first
-from engine.notify.summary.model import IncidentSummary
-from engine.stream.changes import WhatChanged
+from engine.summary.formatting import capitalize_first
+from engine.summary.model import IncidentSummary
 
 MAX_DIFF_LINES = 60
 

@@ -26,12 +26,12 @@ from engine.core.types import (
 )
 from engine.incidents.postmortem.timeline import phrase_of
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.builder import is_held_by_freeze, recorded_classifier
-from engine.notify.summary.findings import findings_of
-from engine.notify.summary.model import CALLED, OffLedgerDetails, PagingEvent
-from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
+from engine.summary.builder import is_held_by_freeze, recorded_classifier
+from engine.summary.findings import findings_of
+from engine.summary.model import CALLED, OffLedgerDetails, PagingEvent
+from engine.summary.traffic_impact import MeasuredTraffic
 
 MAX_RECORD = 2_000
 """Maximum number of timeline entries kept. A typical incident has about 30."""

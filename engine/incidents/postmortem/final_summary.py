@@ -7,7 +7,8 @@ from msgspec.structs import replace
 from engine.diagnosis.scope import is_apart_from_users
 from engine.incidents.postmortem.collector import IncidentCollector
 from engine.incidents.postmortem.model import Impact
-from engine.notify.summary.builder import (
+from engine.stream.state import ScreenState
+from engine.summary.builder import (
     SummaryContext,
     build_summary,
     notes_in,
@@ -15,10 +16,9 @@ from engine.notify.summary.builder import (
     unfrozen_by_in,
     was_escalated_in,
 )
-from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter, estimate_logged_requests
-from engine.notify.summary.model import IncidentSummary, UserImpact
-from engine.notify.summary.traffic_impact import MIN_FAILED
-from engine.stream.state import ScreenState
+from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter, estimate_logged_requests
+from engine.summary.model import IncidentSummary, UserImpact
+from engine.summary.traffic_impact import MIN_FAILED
 
 
 def build_final_summary(

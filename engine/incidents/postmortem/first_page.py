@@ -9,8 +9,8 @@ from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
-from engine.notify.summary.findings import is_symptom
-from engine.notify.summary.formatting import (
+from engine.summary.findings import is_symptom
+from engine.summary.formatting import (
     capitalize_first,
     describe_losses,
     describe_no_impact,
@@ -22,9 +22,9 @@ from engine.notify.summary.formatting import (
     format_impact_share,
     format_time_span,
 )
-from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
-from engine.notify.summary.model import IncidentSummary, UserImpact
-from engine.notify.summary.phrases import join_with_and
+from engine.summary.impact import MIN_IMPACT_PERMILLE
+from engine.summary.model import IncidentSummary, UserImpact
+from engine.summary.phrases import join_with_and
 
 TimeFormatter = Callable[[int, str], str]
 """A function that formats Unix milliseconds in the reader's time zone with a ``strftime`` format."""

@@ -36,14 +36,14 @@ from engine.incidents.replay_frames import frames_of
 from engine.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_for
 from engine.incidents.state_history import read_between, read_incident_details
 from engine.incidents.stored_queries import StoredQueries
-from engine.notify.summary.change_text import for_llm
-from engine.notify.summary.formatting import broke, describe_alerts, logged_cause_id
-from engine.notify.summary.model import OffLedgerDetails, SuspectedCause
-from engine.notify.summary.phrases import UNNAMED_ALERT
 from engine.stream import queries
 from engine.stream.past_incidents import PastIncident
 from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
+from engine.summary.change_text import for_llm
+from engine.summary.formatting import broke, describe_alerts, logged_cause_id
+from engine.summary.model import OffLedgerDetails, SuspectedCause
+from engine.summary.phrases import UNNAMED_ALERT
 
 BEFORE_MS = 30_000
 AFTER_MS = 15_000

@@ -10,10 +10,10 @@ from engine.consensus.state_machine.state import IncidentLifecycleState, Inciden
 from engine.core.types import ExternalNoteAdded, IncidentClosedManually, ManualResolution, NoteAdded
 from engine.incidents.postmortem.impact import FailurePeriod, periods_during
 from engine.incidents.views.operation_text import describe
-from engine.notify.summary.builder import SummaryContext, build_summary
-from engine.notify.summary.formatting import describe_actions, describe_problem, logged_cause_id
 from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.formatting import describe_actions, describe_problem, logged_cause_id
 
 MAX_WORDS = 32
 """Maximum number of searchable texts (notes and log templates) per incident."""

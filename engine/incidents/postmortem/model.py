@@ -10,11 +10,11 @@ import msgspec
 
 from engine.checks.evidence.model import SavedSnapshot
 from engine.core.types import Certificate
-from engine.notify.summary.model import IncidentSummary
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.opinions import ModelOpinion
 from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
+from engine.summary.model import IncidentSummary
 from engine.telemetry.log_examples import LogExample
 
 FORMAT = 1

@@ -30,16 +30,16 @@ from engine.incidents.postmortem.opinion_blocks import opinion_blocks
 from engine.incidents.postmortem.snapshot_blocks import snapshot_blocks
 from engine.incidents.postmortem.timeline import author_name, format_authors, format_names
 from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
-from engine.notify.summary.formatting import (
+from engine.stream.briefs import SEVERITY_NAMES
+from engine.stream.labels import event_label
+from engine.stream.past_incidents import NOTHING_DONE
+from engine.summary.formatting import (
     capitalize_first,
     describe_change,
     describe_losses,
     headline,
     request_name,
 )
-from engine.stream.briefs import SEVERITY_NAMES
-from engine.stream.labels import event_label
-from engine.stream.past_incidents import NOTHING_DONE
 
 Clock = Callable[[int], str]
 """A function that formats a timestamp as a time of day."""

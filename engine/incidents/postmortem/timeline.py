@@ -31,11 +31,11 @@ from engine.incidents.views.operation_text import (
     actions_in_words,
     describe_process_instance,
 )
-from engine.notify.summary.builder import EvidenceClassifier, classify_template, describe_hypothesis
-from engine.notify.summary.formatting import broke
-from engine.notify.summary.model import CALLED
 from engine.stream.labels import author_label
 from engine.stream.state import TimelineEntry
+from engine.summary.builder import EvidenceClassifier, classify_template, describe_hypothesis
+from engine.summary.formatting import broke
+from engine.summary.model import CALLED
 
 MERGE_WITHIN_MS = 10_000
 """Identical statements within this time are merged into one line."""

@@ -15,12 +15,12 @@ from engine.core.types import (
 )
 from engine.diagnosis.citations import cited_id
 from engine.incidents.postmortem.model import RootCauseAnalysis
-from engine.notify.summary import model as account
-from engine.notify.summary.actions import completed_actions as completed_actions
-from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
-from engine.notify.summary.phrases import describe_action, describe_anomaly
-from engine.notify.summary.phrases import join_with_and as join_with_and
 from engine.stream.state import UNVERIFIED_STATUS
+from engine.summary import model as account
+from engine.summary.actions import completed_actions as completed_actions
+from engine.summary.formatting import broke, capitalize_first, format_time_span
+from engine.summary.phrases import describe_action, describe_anomaly
+from engine.summary.phrases import join_with_and as join_with_and
 
 STATUS_NAMES: dict[str, str] = {
     IncidentStatus.CLAIMED: "Triggered (unconfirmed)",

@@ -13,7 +13,7 @@ from engine.incidents.proposals.protocol import (
     ProposalStage,
 )
 from engine.incidents.views.operation_text import actions_in_words
-from engine.notify.summary.requested_plans import agent_votes, request_progress
+from engine.summary.requested_plans import agent_votes, request_progress
 from engine.telemetry.sliding_window import SlidingWindow
 
 

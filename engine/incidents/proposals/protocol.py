@@ -7,7 +7,7 @@ import msgspec
 
 from engine.core.codec import digest_of
 from engine.core.types import AuthorId, CommandId, Digest, IncidentKey
-from engine.notify.summary.requested_plans import AgentVote, vote_lines
+from engine.summary.requested_plans import AgentVote, vote_lines
 
 MAX_TEXT_CHARACTERS = 1_000
 """Maximum length of a proposer's text."""

@@ -37,16 +37,16 @@ from engine.notify.self_monitoring import (
     DeadManAlarm,
     LowDiskAlarm,
 )
-from engine.notify.summary.builder import (
+from engine.remediation.orchestrators.kubernetes.owners import remedy_for_workload
+from engine.remediation.resources.bindings import Binding, Kubernetes
+from engine.summary.builder import (
     classify_template,
     confirmed_cause,
     describe_hypothesis,
     is_stopped_by_freeze,
 )
-from engine.notify.summary.formatting import logged_cause_id
-from engine.notify.summary.model import SuspectedCause
-from engine.remediation.orchestrators.kubernetes.owners import remedy_for_workload
-from engine.remediation.resources.bindings import Binding, Kubernetes
+from engine.summary.formatting import logged_cause_id
+from engine.summary.model import SuspectedCause
 from engine.symptoms.backlogs import growing_queue
 from engine.symptoms.probe_evidence import services_blocking_users
 from engine.symptoms.suppression import is_stopped, restart_block_reason

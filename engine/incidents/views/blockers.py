@@ -11,7 +11,7 @@ from engine.core.installation import COMMAND
 from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
 from engine.incidents.views.commands import proposal_to_show
 from engine.incidents.views.later_text import format_utc_time
-from engine.notify.summary.requested_plans import RequestStage, request_progress
+from engine.summary.requested_plans import RequestStage, request_progress
 
 UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
 """The statuses in which the incident is waiting for the actuator."""

@@ -14,12 +14,12 @@ from engine.incidents.views.incident import why_no_plan
 from engine.incidents.views.plan_details import ENGINE_HOST, plan_details
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.incidents.views.trends import impact_service
-from engine.notify.summary.model import IncidentSummary
 from engine.remediation.resources.bindings import Binding
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange
 from engine.stream.state import Health, IncidentRow, ScreenState, TrendRow
 from engine.stream.uncounted_requests import why_uncounted
+from engine.summary.model import IncidentSummary
 from engine.telemetry.sliding_window import SlidingWindow
 
 RECENT_MS = 60_000

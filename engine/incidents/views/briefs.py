@@ -20,9 +20,12 @@ from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
-from engine.notify.summary.change_text import diff_excerpt
-from engine.notify.summary.findings import is_symptom
-from engine.notify.summary.formatting import (
+from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
+from engine.stream.labels import status_label
+from engine.stream.state import TimelineEntry
+from engine.summary.change_text import diff_excerpt
+from engine.summary.findings import is_symptom
+from engine.summary.formatting import (
     MINUTE_MS,
     broke,
     capitalize_first,
@@ -40,12 +43,9 @@ from engine.notify.summary.formatting import (
     strip_measurements,
     with_repeat_counts,
 )
-from engine.notify.summary.model import IncidentSummary, PrecedingChange
-from engine.notify.summary.phrases import UNNAMED_ALERT
-from engine.notify.summary.requested_plans import proposal_origin
-from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
-from engine.stream.labels import status_label
-from engine.stream.state import TimelineEntry
+from engine.summary.model import IncidentSummary, PrecedingChange
+from engine.summary.phrases import UNNAMED_ALERT
+from engine.summary.requested_plans import proposal_origin
 
 MAX_EVIDENCE = 8
 MAX_EVIDENCE_CHARS = 240

@@ -19,22 +19,22 @@ from engine.notify.engine_status import (
     NotificationField,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, to_plain_line
-from engine.notify.summary.actions import refused_undos
-from engine.notify.summary.change_text import (
-    change_statement,
-    manual_undo,
-)
-from engine.notify.summary.formatting import (
-    describe_change,
-    describe_change_coverage,
-    describe_what_changed,
-)
-from engine.notify.summary.model import IncidentSummary
-from engine.notify.summary.what_changed import LOOKBACK_MS, cited_changes, is_in_effect
 from engine.stream.changes import SHORT_ID_CHARS, UNHEALTHY_CHECK, ChangeHistory, ShownChange
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.queries import ChangeDetails
 from engine.stream.state import ChangeRow, IncidentRow, ScreenState
+from engine.summary.actions import refused_undos
+from engine.summary.change_text import (
+    change_statement,
+    manual_undo,
+)
+from engine.summary.formatting import (
+    describe_change,
+    describe_change_coverage,
+    describe_what_changed,
+)
+from engine.summary.model import IncidentSummary
+from engine.summary.what_changed import LOOKBACK_MS, cited_changes, is_in_effect
 
 MAX_CHANGE_ROWS = 16
 MAX_DIFF_LINES, MAX_DIFF_LINE_CHARS = 600, 400

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.notify.engine_status import NotificationField
-from engine.notify.summary.model import IncidentSummary
+from engine.summary.model import IncidentSummary
 from engine.telemetry.probe_failures import HEALTH_CHECK, PROBE, REFUSED, TIMEOUT, CheckFailure
 from engine.telemetry.sliding_window import SlidingWindow
 

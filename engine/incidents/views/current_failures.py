@@ -14,9 +14,9 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.notify.engine_status import Failure
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import IncidentSummary
-from engine.notify.summary.phrases import CAUSE_PHRASES, in_tense
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import IncidentSummary
+from engine.summary.phrases import CAUSE_PHRASES, in_tense
 from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.symptoms.recovery import is_external_caller
 from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from engine.core.lifecycle import STARTING_STATES, Who
 from engine.core.types import ServiceChangeKind, ServiceChangeObserved, ServiceName
-from engine.notify.summary.actions import actor_name
-from engine.notify.summary.phrases import CHANGE_PHRASES
+from engine.summary.actions import actor_name
+from engine.summary.phrases import CHANGE_PHRASES
 from engine.symptoms.probe_evidence import services_blocking_users
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -9,10 +9,10 @@ from engine.consensus.state_machine.state import IncidentLifecycleState, Proposa
 from engine.core.types import AssessmentVerdict, ServiceName
 from engine.incidents.views.commands import describe_plan_commands
 from engine.notify.engine_status import EscalationAlarm
-from engine.notify.summary.actions import failed_actions
-from engine.notify.summary.phrases import join_with_and
 from engine.remediation.orchestrators.kubernetes.owners import owner_source
 from engine.remediation.resources.bindings import Binding, LocalBinding
+from engine.summary.actions import failed_actions
+from engine.summary.phrases import join_with_and
 from engine.symptoms.clean_exits import has_quit
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow

@@ -25,11 +25,11 @@ from engine.incidents.views.commands import proposal_to_show as proposal_to_show
 from engine.incidents.views.operation_text import hypothesis_in_words
 from engine.incidents.views.plan_details import plan_details, undo_steps
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.builder import SummaryContext, build_summary
-from engine.notify.summary.formatting import broke, describe_problem
 from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import ShownFinding
 from engine.stream.state import IncidentRow
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.formatting import broke, describe_problem
 from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 

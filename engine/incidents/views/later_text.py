@@ -68,7 +68,7 @@ from engine.core.types import (
     SymptomSourcesCleared,
     WorkloadsChanged,
 )
-from engine.notify.summary.phrases import resolution_name
+from engine.summary.phrases import resolution_name
 
 MAX_NAMED = 8
 _ROLE_NAMES = {

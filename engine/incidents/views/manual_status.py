@@ -3,7 +3,7 @@
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
-from engine.notify.summary.requested_plans import RequestStage, request_progress
+from engine.summary.requested_plans import RequestStage, request_progress
 
 MAX_PAGING_SEVERITY = 2
 """A declared incident of this or a higher severity pages, even if the agents see no failure."""

@@ -7,9 +7,9 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import encode
 from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import plan_details
-from engine.notify.summary.formatting import capitalize_first
 from engine.remediation.resources.bindings import Binding
 from engine.stream.queries import OfferedAction
+from engine.summary.formatting import capitalize_first
 from engine.telemetry.sliding_window import SlidingWindow
 
 

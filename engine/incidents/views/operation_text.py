@@ -62,7 +62,7 @@ from engine.incidents.views.later_text import (
     format_utc_time,
     short_change_id,
 )
-from engine.notify.summary.phrases import describe_action
+from engine.summary.phrases import describe_action
 
 MAX_NAMED = 2
 """Maximum number of anomalies, hypotheses or reasons that are listed. The rest are only counted."""

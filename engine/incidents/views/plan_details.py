@@ -14,12 +14,12 @@ from engine.incidents.views.operation_text import undo_in_words
 from engine.incidents.views.plan_warnings import specific_warnings
 from engine.incidents.views.step_commands import step_command
 from engine.incidents.views.undo_plans import describe_undo_plan
-from engine.notify.summary.formatting import capitalize_first
-from engine.notify.summary.guarded_phrases import irreversibility_warning
-from engine.notify.summary.phrases import describe_action, join_with_and
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.stream.briefs import FixStep
 from engine.stream.changes import ShownChange
+from engine.summary.formatting import capitalize_first
+from engine.summary.guarded_phrases import irreversibility_warning
+from engine.summary.phrases import describe_action, join_with_and
 from engine.telemetry.sliding_window import SlidingWindow
 
 ENGINE_HOST = "the engine's host"

@@ -5,8 +5,8 @@ from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
 from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.core.types import RemediationPlan, RevertChange
-from engine.notify.summary.guarded_phrases import irreversibility_warning
-from engine.notify.summary.phrases import join_with_and
+from engine.summary.guarded_phrases import irreversibility_warning
+from engine.summary.phrases import join_with_and
 from engine.symptoms.data_loss import unsaved_data
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -12,8 +12,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.core.types import AgentProbeReport
-from engine.notify.summary.impact import is_discontinuous
 from engine.stream.state import Health, LinkRow
+from engine.summary.impact import is_discontinuous
 from engine.symptoms.probe_evidence import MIN_BLOCKED_MS, recent_streak
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow

@@ -20,9 +20,9 @@ from engine.core.types import AutomationFrozen, AutomationUnfrozen, IncidentKey,
 from engine.incidents.views.commands import describe_proposed_fix, proposal_to_show
 from engine.incidents.views.incident import title_of
 from engine.incidents.views.operation_text import describe
-from engine.notify.summary.actions import completed_actions, failed_actions
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import UNVERIFIED_STATUS
+from engine.summary.actions import completed_actions, failed_actions
 
 MAX_OPERATOR_NOTES = 8
 """Maximum number of operator commands and notes kept per incident."""

@@ -6,10 +6,10 @@ from engine.checks.model import CheckReport, FindingSeverity
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.consensus.cluster.replica_status import ReplicaHealth
 from engine.incidents.views.operation_text import describe_process_instance
-from engine.notify.summary.findings import reported_finding
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.queries import ReplicaDetails, RouteTraffic, ServiceDetails
 from engine.stream.state import Health, ScreenState, ServiceRow
+from engine.summary.findings import reported_finding
 from engine.telemetry.check_results import REPORT_STALE_MS
 
 MAX_FINDINGS = 32

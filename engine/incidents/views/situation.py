@@ -54,9 +54,11 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
-from engine.notify.summary.builder import notes_in
-from engine.notify.summary.findings import failing_routes
-from engine.notify.summary.formatting import (
+from engine.remediation.resources.bindings import Binding
+from engine.stream.changes import ChangeHistory
+from engine.summary.builder import notes_in
+from engine.summary.findings import failing_routes
+from engine.summary.formatting import (
     broke,
     capitalize_first,
     describe_impact,
@@ -64,12 +66,10 @@ from engine.notify.summary.formatting import (
     logged_cause_id,
     strip_measurements,
 )
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import IncidentSummary
-from engine.notify.summary.phrases import UNNAMED_ALERT, describe_action
-from engine.notify.summary.requested_plans import proposal_origin
-from engine.remediation.resources.bindings import Binding
-from engine.stream.changes import ChangeHistory
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import IncidentSummary
+from engine.summary.phrases import UNNAMED_ALERT, describe_action
+from engine.summary.requested_plans import proposal_origin
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_NAMED = 6

@@ -26,7 +26,8 @@ from engine.core.types import (
 from engine.diagnosis.scope import is_apart_from_users, is_user_facing, scope_of
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import IncidentResolution
-from engine.notify.summary.builder import (
+from engine.stream.changes import change_as_of
+from engine.summary.builder import (
     SummaryContext,
     approved_in,
     build_summary,
@@ -38,13 +39,12 @@ from engine.notify.summary.builder import (
     unfrozen_by_in,
     was_escalated_in,
 )
-from engine.notify.summary.formatting import describe_response, follow_up_task, headline
-from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
-from engine.notify.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
-from engine.notify.summary.phrases import VISITORS
-from engine.notify.summary.traffic_impact import WINDOW_MS, current_traffic_impact
-from engine.notify.summary.what_changed import what_changed
-from engine.stream.changes import change_as_of
+from engine.summary.formatting import describe_response, follow_up_task, headline
+from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
+from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
+from engine.summary.phrases import VISITORS
+from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
+from engine.summary.what_changed import what_changed
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.notify.summary.impact import PROBE_CALLER
-from engine.notify.summary.model import IncidentSummary
 from engine.stream.state import NO_DATA, Health, ScreenState, TrendRow
+from engine.summary.impact import PROBE_CALLER
+from engine.summary.model import IncidentSummary
 
 STEP_MS = 10_000
 STEPS = 90

@@ -14,7 +14,6 @@ from engine.core.types import (
     RestartService,
     RevertChange,
 )
-from engine.notify.summary.phrases import join_with_and
 from engine.remediation.resources.bindings import (
     Binding,
     Compose,
@@ -24,6 +23,7 @@ from engine.remediation.resources.bindings import (
     Supervisord,
     Systemd,
 )
+from engine.summary.phrases import join_with_and
 
 MAX_LISTED_STEPS = 6
 

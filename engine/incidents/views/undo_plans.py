@@ -6,9 +6,9 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
-from engine.notify.summary.change_text import change_statement, shared_edits
-from engine.notify.summary.phrases import join_with_and
 from engine.stream.changes import ShownChange
+from engine.summary.change_text import change_statement, shared_edits
+from engine.summary.phrases import join_with_and
 
 MAX_NAMED_EDITS = 3
 MAX_EDIT_CHARS = 140

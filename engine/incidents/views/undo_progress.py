@@ -10,8 +10,8 @@ from engine.core.installation import COMMAND
 from engine.core.types import RevertChange
 from engine.diagnosis.scope import scope_of
 from engine.incidents.views.blockers import approval_reason, blocking_reason, not_done_because
-from engine.notify.summary.change_text import manual_undo
 from engine.stream.changes import ShownChange
+from engine.summary.change_text import manual_undo
 from engine.telemetry.change_reports import ChangeReports
 
 MEASURED_WITHIN_MS = 10_000

@@ -9,9 +9,9 @@ from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import FindingsRaised
 from engine.diagnosis.scope import scope_of
 from engine.notify.engine_status import ActiveWarning
-from engine.notify.summary.findings import ledger_findings, registry_finding
 from engine.stream.findings import ShownFinding
 from engine.stream.state import WarningRow
+from engine.summary.findings import ledger_findings, registry_finding
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_WARNINGS = 64

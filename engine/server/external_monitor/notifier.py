@@ -18,8 +18,8 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.journal import DeliveryJournal
-from engine.notify.process import Notifier
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.server.notifier_process import Notifier
 
 __all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier"]
 

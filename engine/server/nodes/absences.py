@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import ActedWhilePartitioned, AuthorId
 from engine.notify.engine_status import UnreachableNode
-from engine.notify.summary.formatting import format_time_span
 from engine.server.nodes.join_protocol import FRESH_MS
 from engine.server.nodes.permits import PARTITION_AFTER_MS
+from engine.summary.formatting import format_time_span
 
 __all__ = ["NodeAbsenceTracker"]
 

@@ -10,7 +10,7 @@ from engine.core.types import (
     PlanProposed,
     ServiceName,
 )
-from engine.notify.summary.actions import changes_before
+from engine.summary.actions import changes_before
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS
 from tests.cluster_harness import MANIFEST

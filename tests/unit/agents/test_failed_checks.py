@@ -10,7 +10,7 @@ from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import FaultKind
 from engine.diagnosis import service_ranking as diagnosis
 from engine.incidents.views.fleet import service_rows
-from engine.notify.summary.builder import describe_hypothesis
+from engine.summary.builder import describe_hypothesis
 from engine.symptoms.probe_evidence import probe_passed_since, user_probe_anomalies
 from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry import probe_failures as reasons

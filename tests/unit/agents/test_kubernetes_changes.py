@@ -9,7 +9,7 @@ from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeKind, ChangeVerdict, FaultKind, RollBack
-from engine.notify.summary.builder import suspects_of
+from engine.summary.builder import suspects_of
 from engine.telemetry.samples import ChangesObservation
 from tests.unit.agents.checked_site import PROXY, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page

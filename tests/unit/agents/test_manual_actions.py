@@ -26,8 +26,8 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.incidents.views.situation import troubles
-from engine.notify.summary.builder import build_summary
-from engine.notify.summary.formatting import describe_response
+from engine.summary.builder import build_summary
+from engine.summary.formatting import describe_response
 from tests.cluster_harness import AGENTS, ANOMALY, MANIFEST, OPERATOR
 from tests.unit.agents.checked_site import DB, DISK, ERRORS, LOCK, WEB, WIKI, Site
 

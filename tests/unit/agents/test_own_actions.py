@@ -33,14 +33,14 @@ from engine.core.types import (
     StartService,
 )
 from engine.incidents.views.commands import describe_plan_commands
-from engine.notify.summary.builder import build_summary
-from engine.notify.summary.formatting import describe_problem
-from engine.notify.summary.guarded_phrases import irreversibility_warning
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.run_command import RunCommandHandler
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.user_actions import BindingsWithActions, UserAction
+from engine.summary.builder import build_summary
+from engine.summary.formatting import describe_problem
+from engine.summary.guarded_phrases import irreversibility_warning
 from engine.telemetry.records import label_digests
 from engine.telemetry.samples import AlertObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site

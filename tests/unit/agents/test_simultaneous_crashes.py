@@ -6,7 +6,7 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, OutcomeKind, ServiceName, StepExecuted
-from engine.notify.summary.builder import build_summary
+from engine.summary.builder import build_summary
 from engine.telemetry.samples import StatusObservation
 from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet

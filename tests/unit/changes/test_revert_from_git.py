@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from engine.changes.revert.forges import RevertError, forge_for
 from engine.cli import CommandError
 from engine.cli.change_revert import prepare_revert
-from engine.notify.summary.change_text import undo_advice
 from engine.stream.changes import ShownChange, ShownOwner
+from engine.summary.change_text import undo_advice
 
 URL = "https://github.com/acme/deploy.git"
 

@@ -9,9 +9,9 @@ from types import ModuleType
 import pytest
 
 import main
+from engine.assistant.ask import flow
 from engine.cli import CommandError
 from engine.cli.doctor import DoctorFinding, DoctorStatus, format_finding
-from engine.incidents.ask import flow
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:

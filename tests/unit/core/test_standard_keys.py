@@ -9,9 +9,9 @@ import pytest
 from engine.core.io.standard_keys import with_standard_keys
 from engine.core.types import FaultKind
 from engine.incidents.postmortem.model import PostmortemSuspect
-from engine.notify.summary.model import IncidentSummary, SuspectedCause, UserImpact
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import Health, ServiceRow
+from engine.summary.model import IncidentSummary, SuspectedCause, UserImpact
 
 CAUSE = SuspectedCause("db", FaultKind.ERRORS, told="disk-full")
 RELEASED = (

@@ -12,11 +12,11 @@ import boto3
 import pytest
 from botocore.config import Config
 
+from engine.assistant.investigations.runner import answer_question
 from engine.cli.temporary_llm_worker import temporary_llm_worker
 from engine.core.aws import clients
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.investigations.runner import answer_question
 from engine.llm.budget import LlmCostStore
 from engine.llm.chat import Turn, UserMessage
 from engine.llm.guardrail_filter import MASKED, WITHHELD

@@ -20,15 +20,15 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, DeviceEnrolled, IncidentKey, KeyRevoked, Signed, Submission
 from engine.notify.settings import NotifyConfig
-from engine.notify.web import sessions
-from engine.notify.web.enrolled_devices import EnrolledDevices
-from engine.notify.web.hosting import engine_web_server
 from engine.server.command_outcomes import OperatorCommandOutcome
 from engine.server.device_links import DeviceLinks
 from engine.stream import devices
 from engine.stream.commands import ACKNOWLEDGEMENT_TTL_MS, DisplayedPlan, Operator
 from engine.stream.hub import open_hub
 from engine.stream.wire import CommandReply, SignedCommand
+from engine.web import sessions
+from engine.web.enrolled_devices import EnrolledDevices
+from engine.web.hosting import engine_web_server
 from tests.browser import needs_chromium, new_phone, open_browser, post_from_another_site, press
 from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
 from tests.incident_states import calm

@@ -37,8 +37,8 @@ from engine.core.types import (
 from engine.notify import journal
 from engine.notify.engine_status import NotificationStage, OpenProblem
 from engine.notify.journal import DeliveryJournal
-from engine.notify.process import Notifier
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.server.notifier_process import Notifier
 from engine.server.paging import (
     DeadManAlarm,
     EscalationAlarm,

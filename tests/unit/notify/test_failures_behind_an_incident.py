@@ -16,8 +16,8 @@ from engine.notify.engine_status import (
 )
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.novelty import AlarmCauses, FailureHistory
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import UserImpact
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import UserImpact
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
 from engine.telemetry.samples import (
     USERS,

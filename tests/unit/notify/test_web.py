@@ -24,22 +24,22 @@ from engine.notify.engine_status import (
     NotificationStage,
 )
 from engine.notify.message import NotificationMessage, format_time_of_day
-from engine.notify.process import write_notifier_config
 from engine.notify.responses import NotificationResponse
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
-from engine.notify.summary.formatting import describe_page
-from engine.notify.summary.model import PagingEvent, ResponderNote
-from engine.notify.web import server
-from engine.notify.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
-from engine.notify.web.links import ALL, PageLinkSigner
-from engine.notify.web.page_data import IncidentPageData, IncidentPageStore
-from engine.notify.web.rendering import (
+from engine.server.notifier_process import write_notifier_config
+from engine.summary.formatting import describe_page
+from engine.summary.model import PagingEvent, ResponderNote
+from engine.web import server
+from engine.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
+from engine.web.links import ALL, PageLinkSigner
+from engine.web.page_data import IncidentPageData, IncidentPageStore
+from engine.web.rendering import (
     ANONYMOUS_VIEWER,
     PageViewer,
     render_incident_list,
     render_incident_page,
 )
-from engine.notify.web.site import IncidentPageRequest, Site
+from engine.web.site import IncidentPageRequest, Site
 from tests.unit.notify.notifier_harness import BEGAN_MS, NotifierHarness, notifier_harness, trouble
 from tests.until import until
 

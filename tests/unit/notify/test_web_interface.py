@@ -21,16 +21,16 @@ from engine.cli import web as web_command
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.notify.settings import NotifyConfig
-from engine.notify.web import feed, hosting, server, sessions
-from engine.notify.web.address import read_web_address
-from engine.notify.web.chart import error_series, render_chart
-from engine.notify.web.exchange import Session
-from engine.notify.web.layout import code
-from engine.notify.web.origins import OriginPolicy
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.queries import LogEntry
 from engine.stream.state import NO_DATA, GapRow
 from engine.stream.wire import SignedCommand
+from engine.web import feed, hosting, server, sessions
+from engine.web.address import read_web_address
+from engine.web.chart import error_series, render_chart
+from engine.web.exchange import Session
+from engine.web.layout import code
+from engine.web.origins import OriginPolicy
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_web import LINES, PUBLIC, Tags
 from tests.unit.notify.web_harness import (

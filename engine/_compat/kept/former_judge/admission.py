@@ -14,7 +14,7 @@ from engine._compat.kept.former_judge.services import found_by
 from engine._compat.kept.former_judge.sources import certificates_among
 from engine._compat.kept.former_judge.told import account_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.remediation.orchestrators.kubernetes.state import Pod, unix_ms
+from engine.kubernetes_diagnosis.state import Pod, unix_ms
 
 _NOT_MADE = ("FailedCreate", "ReplicaSetCreateError", "FailedPlacement", "FailedDaemonPod")
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")

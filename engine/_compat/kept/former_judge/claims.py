@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.remediation.orchestrators.kubernetes.state import Metadata
+from engine.kubernetes_diagnosis.state import Metadata
 
 
 class ClaimSpec(msgspec.Struct, frozen=True, rename="camel"):

@@ -24,7 +24,7 @@ from engine._compat.kept.former_judge.services import Selections
 from engine._compat.kept.former_judge.told import Told, may_be_passed_on, pattern_of
 from engine._compat.kept.former_judge.uses import used_by
 from engine._compat.kept.former_judge.victims import Victims
-from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod, unix_ms
+from engine.kubernetes_diagnosis.state import Metadata, Pod, unix_ms
 
 MAX_OWNERS = 4
 """From a pod up to whoever made its makers."""

@@ -9,7 +9,7 @@ from engine._compat.kept.former_judge.mounts import Found
 from engine._compat.kept.former_judge.objects import Things, Workload
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.pods import Pods
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 SEVERAL = 2
 """So many do not fail on one node, or work on all others, by chance."""

@@ -18,7 +18,7 @@ from engine._compat.kept.former_judge.syntax import (
 )
 from engine._compat.kept.former_judge.told import Told
 from engine._compat.kept.former_judge.uses import MAX_WORDS, used_by
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 _HOST = r"([a-z][a-z0-9-]{0,62})"
 _ADDRESS = re.compile(

@@ -13,7 +13,7 @@ from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.room import amount
 from engine._compat.kept.former_judge.told import Told
 from engine._compat.kept.former_judge.uses import used_by
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 _ON_NODE = re.compile(r"local|host|node")
 """What is in the names of storage classes whose volumes are folders of a node."""

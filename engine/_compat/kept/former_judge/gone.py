@@ -6,7 +6,7 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.mounts import Found
 from engine._compat.kept.former_judge.objects import Workload
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 
 def made_up_for(pods: Sequence[Pod], newest: Workload, around: Around) -> set[str]:

@@ -4,7 +4,7 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.machine_words import is_of_machine, lacks_driver
 from engine._compat.kept.former_judge.volume_words import is_held, is_late, is_of_volume, volumes_in
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 HELD = "another node has it"
 LACKS = "cannot mount such a volume"

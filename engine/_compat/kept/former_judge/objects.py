@@ -16,7 +16,7 @@ from engine._compat.kept.former_judge.claims import Claim
 from engine._compat.kept.former_judge.events import Event
 from engine._compat.kept.former_judge.labels import Labelled
 from engine._compat.kept.former_judge.others import Other, Others
-from engine.remediation.orchestrators.kubernetes.state import Condition, Metadata, Pod
+from engine.kubernetes_diagnosis.state import Condition, Metadata, Pod
 
 MAX_THINGS = 20_000
 """Of one look at a namespace."""

@@ -23,7 +23,7 @@ from engine._compat.kept.former_judge.room import (
 )
 from engine._compat.kept.former_judge.told import pattern_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 _CLAIM = "PersistentVolumeClaim "
 

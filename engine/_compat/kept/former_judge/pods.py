@@ -37,7 +37,7 @@ from engine._compat.kept.former_judge.noise import lasting
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.scheduling import Unplaced
 from engine._compat.kept.former_judge.volume_words import volumes_in
-from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod, unix_ms
+from engine.kubernetes_diagnosis.state import ContainerStatus, Pod, unix_ms
 
 STARTS_MS = 60_000
 """So long a pod may take from its start until it is ready."""

@@ -14,7 +14,7 @@ from engine._compat.kept.former_judge.policies import is_about, labels_asked_by,
 from engine._compat.kept.former_judge.services import Selections, is_of, spellings
 from engine._compat.kept.former_judge.sources import root_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod, unix_ms
+from engine.kubernetes_diagnosis.state import Metadata, Pod, unix_ms
 
 MADE_IN_MS = 60_000
 """Whoever makes something may touch it again within this time."""

@@ -7,7 +7,7 @@ from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.events import NOT_PLACED, Event
 from engine._compat.kept.former_judge.messages import is_of_taint, no_place_in, not_made_in
 from engine._compat.kept.former_judge.mounts import Found, Mounts
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 
 class Unplaced:

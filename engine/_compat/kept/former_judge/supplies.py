@@ -9,7 +9,7 @@ from engine._compat.kept.former_judge.messages import not_made_in
 from engine._compat.kept.former_judge.objects import Things
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.others import Other
-from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.kubernetes_diagnosis.state import Pod
 
 _CLAIM = "PersistentVolumeClaim"
 _MADE_FOR_CLAIM = "pvc-"

@@ -11,7 +11,7 @@ from engine._compat.kept.former_judge.containers import WAITS
 from engine._compat.kept.former_judge.labels import Labelled
 from engine._compat.kept.former_judge.objects import Service, Workload
 from engine._compat.kept.former_judge.once import once
-from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod
+from engine.kubernetes_diagnosis.state import Metadata, Pod
 
 NO_CHOICE = "default"
 """Whom pods act as that name nobody."""

@@ -18,7 +18,7 @@ from engine._compat.kept.former_judge.services import Selections
 from engine._compat.kept.former_judge.sources import certificates_among, stale
 from engine._compat.kept.former_judge.told import NO_CHOICE, Told, pattern_of
 from engine._compat.kept.former_judge.uses import named_by, used_by
-from engine.remediation.orchestrators.kubernetes.state import Metadata, unix_ms
+from engine.kubernetes_diagnosis.state import Metadata, unix_ms
 
 JUST_BEFORE_MS = 600_000
 """A change hurts within this time, or seldom is the cause."""

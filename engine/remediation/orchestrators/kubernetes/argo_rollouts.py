@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from engine.remediation.orchestrators.kubernetes.state import (
+from engine.kubernetes_diagnosis.state import (
     REVISION,
     Deployment,
     Metadata,

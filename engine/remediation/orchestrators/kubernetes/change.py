@@ -7,6 +7,12 @@ from typing import Any
 import msgspec
 
 from engine.core.types import Action, SetParameter
+from engine.kubernetes_diagnosis.state import (
+    ACTION_ANNOTATION,
+    DEADLINE_S,
+    Deployment,
+    Template,
+)
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
@@ -32,12 +38,6 @@ from engine.remediation.orchestrators.kubernetes.startup import (
     configured_startup_ms,
     measured_startup_ms,
     step_ms,
-)
-from engine.remediation.orchestrators.kubernetes.state import (
-    ACTION_ANNOTATION,
-    DEADLINE_S,
-    Deployment,
-    Template,
 )
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.tools import ActionRefusedError

@@ -9,17 +9,17 @@ import msgspec
 
 from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, OrchestratorPhase, Who
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
-from engine.remediation.orchestrators.kubernetes.releases import release_of
-from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
-from engine.remediation.orchestrators.kubernetes.state import (
+from engine.kubernetes_diagnosis.state import (
     Condition,
     Metadata,
     Pod,
     Template,
     unix_ms,
 )
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
+from engine.remediation.orchestrators.kubernetes.releases import release_of
+from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
 from engine.remediation.orchestrators.observed_state import ObservedState
 
 __all__ = ["JOB_KINDS", "CronJob", "Job", "parse_job_states", "state_from_jobs"]

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from engine.kubernetes_diagnosis.state import ContainerStatus, Pod
 from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
-from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod
 
 __all__ = ["choose_log_pod", "started_containers"]
 

@@ -7,6 +7,12 @@ import msgspec
 
 from engine.changes.observer import ChangeOwner
 from engine.core.types import Action, RedeployRelease, RestartService
+from engine.kubernetes_diagnosis.state import (
+    ACTION_ANNOTATION,
+    Deployment,
+    Template,
+    unix_ms,
+)
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.owners import (
     HELM,
@@ -21,12 +27,6 @@ from engine.remediation.orchestrators.kubernetes.releases import (
     without_template_hash,
 )
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
-from engine.remediation.orchestrators.kubernetes.state import (
-    ACTION_ANNOTATION,
-    Deployment,
-    Template,
-    unix_ms,
-)
 
 OWN_FIELD_MANAGER = "incident-commander"
 UNPROVEN_MS = 600_000

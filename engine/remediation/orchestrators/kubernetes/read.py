@@ -16,13 +16,13 @@ import structlog
 from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
+from engine.kubernetes_diagnosis.findings import diagnose_namespace
+from engine.kubernetes_diagnosis.history import FindingHistory
+from engine.kubernetes_diagnosis.objects import parse_objects
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.event_stream import EventStream
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
-from engine.remediation.orchestrators.kubernetes.diagnose.history import FindingHistory
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from engine.remediation.orchestrators.kubernetes.jobs import JOB_KINDS, parse_job_states
 from engine.remediation.orchestrators.kubernetes.kubectl_errors import (
     explain_failure,

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from engine.remediation.orchestrators.kubernetes.state import Template
+from engine.kubernetes_diagnosis.state import Template
 from engine.remediation.orchestrators.status_parsing import MAX_RELEASE
 
 RESTARTED = "kubectl.kubernetes.io/restartedAt"

@@ -11,6 +11,13 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.kubernetes_diagnosis.state import (
+    Deployment,
+    Pod,
+    ReplicaSet,
+    Terminated,
+    unix_ms,
+)
 from engine.remediation.orchestrators.kubernetes.argo_rollouts import ArgoRollout, as_deployment
 from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
 from engine.remediation.orchestrators.kubernetes.releases import release_of, templates_differ
@@ -18,13 +25,6 @@ from engine.remediation.orchestrators.kubernetes.startup import (
     has_failed_container,
     measured_startup_ms,
     startup_timeout_ms,
-)
-from engine.remediation.orchestrators.kubernetes.state import (
-    Deployment,
-    Pod,
-    ReplicaSet,
-    Terminated,
-    unix_ms,
 )
 from engine.remediation.orchestrators.kubernetes.workloads import (
     KINDS,

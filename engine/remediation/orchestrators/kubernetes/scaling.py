@@ -6,10 +6,10 @@ import msgspec
 
 from engine.core.installation import COMMAND
 from engine.core.types import SetParameter
+from engine.kubernetes_diagnosis.state import Deployment, Metadata
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.patches import owner_of
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
-from engine.remediation.orchestrators.kubernetes.state import Deployment, Metadata
 
 __all__ = ["Autoscaler", "autoscalers_in", "objection_to_scaling", "scaling_patch"]
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from engine.core.lifecycle import MIN_START_MS, START_TIME_FACTOR, UNKNOWN_START_MS
-from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod, Spec, unix_ms
+from engine.kubernetes_diagnosis.state import ContainerStatus, Pod, Spec, unix_ms
 
 __all__ = [
     "configured_startup_ms",

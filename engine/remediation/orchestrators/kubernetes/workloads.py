@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from engine.remediation.orchestrators.kubernetes.state import (
+from engine.kubernetes_diagnosis.state import (
     REVISION,
     Deployment,
     Metadata,

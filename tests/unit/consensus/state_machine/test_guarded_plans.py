@@ -32,7 +32,7 @@ from engine.core.types import (
     ServiceChangeObserved,
     StepStarted,
 )
-from engine.notify.summary.actions import judge_attempt
+from engine.summary.actions import judge_attempt
 from tests.cluster_harness import (
     AGENTS,
     CATALOG,

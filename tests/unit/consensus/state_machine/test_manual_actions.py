@@ -24,9 +24,9 @@ from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.incident import incident_row
 from engine.incidents.views.plan_details import plan_details
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.builder import build_summary
-from engine.notify.summary.requested_plans import manual_action_result
 from engine.stream.state import IncidentRow
+from engine.summary.builder import build_summary
+from engine.summary.requested_plans import manual_action_result
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

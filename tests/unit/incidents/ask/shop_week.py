@@ -30,8 +30,8 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.incidents.state_history import StateHistory
-from engine.notify.summary.model import CommitRange, OffLedgerDetails
 from engine.stream.state import LinkRow, ScreenState
+from engine.summary.model import CommitRange, OffLedgerDetails
 from tests.cluster_harness import (
     AGENTS,
     DETECTION,

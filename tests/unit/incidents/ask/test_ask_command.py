@@ -9,22 +9,22 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.core.types import (
-    ChangeInitiator,
-    IncidentAcknowledged,
-    ServiceChangeKind,
-    ServiceChangeObserved,
-)
-from engine.incidents.ask.flow import generate_answers
-from engine.incidents.ask.outliers import find_outliers
-from engine.incidents.ask.question import (
+from engine.assistant.ask.flow import generate_answers
+from engine.assistant.ask.outliers import find_outliers
+from engine.assistant.ask.question import (
     ParsedQuestion,
     QuestionIntent,
     matching_incidents,
     parse_question,
     precedents,
 )
-from engine.incidents.ask.releases import releases_in
+from engine.assistant.ask.releases import releases_in
+from engine.core.types import (
+    ChangeInitiator,
+    IncidentAcknowledged,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+)
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.report import ProcessChange
 from engine.stream.past_incidents import PastIncident
@@ -304,7 +304,7 @@ def test_the_service_in_the_question_is_described_first(
     run: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     see(run, *[calm()] * 30)
-    monkeypatch.setattr("engine.incidents.ask.builtin_answer.FRESH_MS", 1 << 60)
+    monkeypatch.setattr("engine.assistant.ask.builtin_answer.FRESH_MS", 1 << 60)
 
     assert ask(run, "is redis well?") == 0
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from engine.assistant.ask import flow
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.ask import flow
 from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore, cost_store_path
 from engine.llm.request import CitedSentence, LlmAnswer
 from engine.llm.settings import LlmBudget

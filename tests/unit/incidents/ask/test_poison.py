@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.assistant.ask.builtin_answer import AnswerFacts
 from engine.llm.prompt import build_prompt
 from engine.llm.router import warnings_for
 from engine.llm.validation import parse_and_validate

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.incidents.ask.builtin_answer import build_answer
-from engine.incidents.ask.first_line import NOT_RECORDED
-from engine.incidents.ask.lookup import EvidenceLookup
+from engine.assistant.ask.builtin_answer import build_answer
+from engine.assistant.ask.first_line import NOT_RECORDED
+from engine.assistant.ask.lookup import EvidenceLookup
 from tests.unit.incidents.ask.shop_week import NOW, write_week
 
 HERE = Path(__file__).parent

@@ -9,11 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 import main
+from engine.assistant.ask.briefing import build_llm_request
+from engine.assistant.ask.builtin_answer import AnswerFacts
+from engine.assistant.ask.external_context import add_external_context
+from engine.assistant.ask.lookup import EvidenceLookup
 from engine.core.paths import DataPaths
-from engine.incidents.ask.briefing import build_llm_request
-from engine.incidents.ask.builtin_answer import AnswerFacts
-from engine.incidents.ask.external_context import add_external_context
-from engine.incidents.ask.lookup import EvidenceLookup
 from engine.llm.prompt import build_prompt
 from engine.llm.request import ExternalQuote, LlmFailure, LlmRequest, LlmTask
 from engine.llm.request_socket import serve_requests

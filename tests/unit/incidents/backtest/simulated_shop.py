@@ -2,8 +2,8 @@
 
 import numpy as np
 
+from engine.backtest.fleet_history import FleetHistory
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.incidents.backtest.fleet_history import FleetHistory
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql import model
 from engine.telemetry.promql.model import PastFinding

@@ -51,7 +51,7 @@ def alerts(service, at_s):
 @pytest.fixture
 def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.MIN_PAUSE_S", 0.0)
+    monkeypatch.setattr("engine.backtest.prometheus_client.MIN_PAUSE_S", 0.0)
     monkeypatch.setattr("engine.cli.parallel.parallel_map", lambda work, pieces: map(work, pieces))
     monkeypatch.chdir(tmp_path)
     counted = {"http_requests_total": requests, "failed:http_requests_total": errors}
@@ -107,7 +107,7 @@ def test_cached_data_does_not_count_in_the_remaining_time(unjudged, monkeypatch,
     capsys.readouterr()
     ticks = itertools.count()
     clock = SimpleNamespace(monotonic=lambda: float(next(ticks)))
-    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.time", clock)
+    monkeypatch.setattr("engine.backtest.prometheus_client.time", clock)
     assert ask(unjudged) == 0
     told = [it for it in capsys.readouterr().err.splitlines() if "queries" in it]
     assert told
@@ -282,7 +282,7 @@ def test_a_login_page_instead_of_the_server_is_reported(shop, capsys, answer):
 
 
 def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.WAITS_S", (0.0,))
+    monkeypatch.setattr("engine.backtest.prometheus_client.WAITS_S", (0.0,))
     answer, calls = unjudged.answer, iter(range(1_000_000))
     unjudged.answer = lambda *asked: (503, {}) if next(calls) % 2 == 0 else answer(*asked)
     assert ask(unjudged, "--out", "a.json") == 0

@@ -3,12 +3,12 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from engine.backtest.analysis import BacktestIncident
+from engine.backtest.fleet_history import NODE_LOST, merge_starts
+from engine.backtest.incidents import find_incidents
+from engine.backtest.proposals import propose_fix
+from engine.backtest.query_plan import TRANSACTION_AGE
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.incidents.backtest.analysis import BacktestIncident
-from engine.incidents.backtest.fleet_history import NODE_LOST, merge_starts
-from engine.incidents.backtest.incidents import find_incidents
-from engine.incidents.backtest.proposals import propose_fix
-from engine.incidents.backtest.query_plan import TRANSACTION_AGE
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, MEMORY, REQUESTS, PastFinding
 from tests.unit.incidents.backtest.simulated_shop import DAY, Shop, at_s

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.incidents.backtest.local_history import read_container_events, read_journal, read_log
-from engine.incidents.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
+from engine.backtest.local_history import read_container_events, read_journal, read_log
+from engine.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
 from engine.telemetry.service_names import ServiceNames
 
 NOW_S = 1_796_119_200

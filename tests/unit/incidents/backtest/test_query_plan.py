@@ -1,12 +1,12 @@
 import pytest
 
 from engine._compat.kept.backtest_queries import auxiliary_queries, plan_queries, relevant_metrics
-from engine.core.codec import Malformed
-from engine.incidents.backtest.query_plan import (
+from engine.backtest.query_plan import (
     MAX_POINTS_PER_SERIES,
     TimeChunk,
     split_in_half,
 )
+from engine.core.codec import Malformed
 
 MONTH = TimeChunk(1_700_000_000, 1_700_000_000 + 30 * 86_400)
 

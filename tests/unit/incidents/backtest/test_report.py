@@ -5,13 +5,13 @@ from datetime import UTC
 import pytest
 from msgspec.structs import replace
 
-from engine.incidents.backtest.analysis import BacktestIncident, BacktestSuspect
-from engine.incidents.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
-from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
-from engine.incidents.backtest.fleet_history import release_event
-from engine.incidents.backtest.incidents import find_incidents
-from engine.incidents.backtest.past_alerts import PastAlert
-from engine.incidents.backtest.report import (
+from engine.backtest.analysis import BacktestIncident, BacktestSuspect
+from engine.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
+from engine.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.backtest.fleet_history import release_event
+from engine.backtest.incidents import find_incidents
+from engine.backtest.past_alerts import PastAlert
+from engine.backtest.report import (
     BacktestDataBasis,
     BacktestReport,
     headline,

@@ -1,10 +1,10 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.incidents.backtest.analysis import BacktestIncident
-from engine.incidents.backtest.comparison import ComparedIncident
-from engine.incidents.backtest.past_alerts import STARTED, PastAlert
-from engine.incidents.backtest.settings_text import SuggestedLimit, harmless_restarts, memory_limits
+from engine.backtest.analysis import BacktestIncident
+from engine.backtest.comparison import ComparedIncident
+from engine.backtest.past_alerts import STARTED, PastAlert
+from engine.backtest.settings_text import SuggestedLimit, harmless_restarts, memory_limits
 from engine.telemetry.context import ChangeEvent
 from tests.unit.incidents.backtest.simulated_shop import Shop
 

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from engine.backtest.tables import changes_in, pages_in, text_of
 from engine.core.codec import Malformed
-from engine.incidents.backtest.tables import changes_in, pages_in, text_of
 from engine.telemetry.service_names import ServiceNames
 
 NAMES = ServiceNames(("orders", "payments"))

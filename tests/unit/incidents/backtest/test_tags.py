@@ -2,7 +2,7 @@ import subprocess
 
 import pytest
 
-from engine.incidents.backtest.tags import releases_in
+from engine.backtest.tags import releases_in
 from engine.incidents.git_changes import tags_in
 from engine.telemetry.service_names import ServiceNames
 

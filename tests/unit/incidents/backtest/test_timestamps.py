@@ -2,7 +2,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from engine.incidents.backtest.timestamps import (
+from engine.backtest.timestamps import (
     DateFieldOrder,
     detect_date_order,
     parse_timestamp_s,

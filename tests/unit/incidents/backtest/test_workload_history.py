@@ -1,7 +1,7 @@
+from engine.backtest.exporter_history import past_workload_events
+from engine.backtest.responses import PrometheusSeries
+from engine.backtest.workload_history import LostNodeChecks
 from engine.checks.model import FindingSeverity
-from engine.incidents.backtest.exporter_history import past_workload_events
-from engine.incidents.backtest.responses import PrometheusSeries
-from engine.incidents.backtest.workload_history import LostNodeChecks
 from engine.telemetry.promql.answers import Sample
 from tests.unit.telemetry.promql.test_reading import reading_of
 

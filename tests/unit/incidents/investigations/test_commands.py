@@ -15,16 +15,16 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli.temporary_llm_worker import temporary_llm_worker
-from engine.core.codec import Malformed
-from engine.core.paths import DataPaths
-from engine.incidents.investigations.cases import BUNDLED_CASES, read_cases, unpack_recording
-from engine.incidents.investigations.runner import (
+from engine.assistant.investigations.cases import BUNDLED_CASES, read_cases, unpack_recording
+from engine.assistant.investigations.runner import (
     answer_question,
     new_investigation,
     run_investigation,
 )
-from engine.incidents.mcp_tools.toolbox import open_toolbox
+from engine.assistant.mcp_tools.toolbox import open_toolbox
+from engine.cli.temporary_llm_worker import temporary_llm_worker
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
 from engine.incidents.opinions.store import InvestigationStore
 from engine.incidents.proposals.client import (
     LOOP_CLIENT,
@@ -204,7 +204,7 @@ async def test_a_proposal_is_for_the_investigated_incident_and_its_reason_is_mas
         proposed.append((fields["incident"], fields["text"]))
         return ProposalResult("1", "restart payments", ProposalStage.WAITING, "no vote yet")
 
-    monkeypatch.setattr("engine.incidents.mcp_tools.proposal.propose_action", propose)
+    monkeypatch.setattr("engine.assistant.mcp_tools.proposal.propose_action", propose)
     async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
         record = new_investigation("1")
         await run_investigation(record, paths.root, worker, lambda _: None, may_propose=True)

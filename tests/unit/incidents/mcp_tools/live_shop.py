@@ -3,12 +3,12 @@
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 
+from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.model import CheckReport
 from engine.config.loader import settings_of
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.llm.toolbox import Toolbox
 from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView

@@ -1,7 +1,7 @@
 """The tool that proposes actions, with five simulated agents that vote."""
 
+from engine.assistant.mcp_tools.toolbox import InstanceToolbox
 from engine.consensus.state_machine import IncidentStatus
-from engine.incidents.mcp_tools.toolbox import InstanceToolbox
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from tests.unit.agents.checked_site import WEB
 from tests.unit.agents.test_manual_actions import newest

@@ -6,12 +6,12 @@ from typing import get_args
 
 import pytest
 
+from engine.assistant.mcp_tools import results
+from engine.assistant.mcp_tools.arguments import KubernetesKind
+from engine.assistant.mcp_tools.state_text import change_lines
+from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.core.paths import DataPaths
 from engine.incidents.diagnostics.wording import series
-from engine.incidents.mcp_tools import results
-from engine.incidents.mcp_tools.arguments import KubernetesKind
-from engine.incidents.mcp_tools.state_text import change_lines
-from engine.incidents.mcp_tools.toolbox import open_toolbox
 from engine.llm.toolbox import Toolbox
 from engine.remediation.orchestrators.kubernetes.object_text import KINDS
 from engine.stream.queries import ChangeDetails, Diagnostics

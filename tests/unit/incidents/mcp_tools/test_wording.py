@@ -1,5 +1,7 @@
 """Results that once misled an investigator."""
 
+from engine.assistant.mcp_tools.investigation import TOOLS, ToolContext
+from engine.assistant.mcp_tools.moment import Moment
 from engine.changes.verdicts.ids import Metric
 from engine.changes.verdicts.wording import describe_figure
 from engine.config.loader import settings_of
@@ -10,8 +12,6 @@ from engine.core.types import Figure
 from engine.incidents.diagnostics.log_patterns import LogPatterns
 from engine.incidents.diagnostics.machine import describe_status
 from engine.incidents.diagnostics.period import Period
-from engine.incidents.mcp_tools.investigation import TOOLS, ToolContext
-from engine.incidents.mcp_tools.moment import Moment
 from engine.server.screen_data import _configured
 from engine.stream.queries import LogPatternsQuery
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, TrendRow

@@ -19,9 +19,9 @@ from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.situation import troubles
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import CommitRange
 from engine.server.commit_lookup import CommitLookup
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import CommitRange
 from tests.cluster_harness import AGENTS, CHECKOUT, PAYMENTS, ClusterHarness
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 from tests.until import until

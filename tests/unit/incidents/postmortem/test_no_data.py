@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from engine.assistant.ask.first_line import answer_downtime
+from engine.assistant.ask.question import ParsedQuestion
+from engine.assistant.ask.user_availability import UserAvailability
 from engine.core.types import ProbeRun
-from engine.incidents.ask.first_line import answer_downtime
-from engine.incidents.ask.question import ParsedQuestion
-from engine.incidents.ask.user_availability import UserAvailability
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import probe_evidence
 from engine.incidents.state_history import StateHistory
-from engine.notify.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
-from engine.notify.summary.model import OffLedgerDetails, UserImpact
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import Health, LinkRow, ScreenState, SloRow
+from engine.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
+from engine.summary.model import OffLedgerDetails, UserImpact
 from tests.cluster_harness import AGENTS, CHECKOUT
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS
 from tests.unit.incidents.postmortem.timed_cluster import HOUR_MS, TimedCluster

@@ -53,8 +53,8 @@ from engine.incidents.postmortem.template import DocumentFormat, render_postmort
 from engine.incidents.postmortem.wording import describe_failure, format_elapsed
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.summaries import open_incident_summary as told_now
-from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import Health, LinkRow, ScreenState
+from engine.summary.impact import ImpactTracker
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

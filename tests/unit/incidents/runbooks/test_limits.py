@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 import pytest
 
 from engine.analysis.diagnosis.diffs import MAX_DIFF, read_diff
+from engine.assistant.ask.question import MAX_CHARACTERS, parse_question
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.incidents.ask.question import MAX_CHARACTERS, parse_question
 from engine.incidents.postmortem.template import MAX_DOCUMENT, _fill_template
 from engine.incidents.runbooks.directory import MAX_BYTES
 from engine.incidents.runbooks.markdown import parse_runbook

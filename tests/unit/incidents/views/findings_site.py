@@ -6,8 +6,8 @@ from engine.checks.model import CheckedObject
 from engine.checks.registry import CHECKS
 from engine.incidents.views.situation import troubles
 from engine.notify.engine_status import OpenProblem
-from engine.notify.summary.impact import ImpactTracker
 from engine.server.finding_texts import FindingTexts
+from engine.summary.impact import ImpactTracker
 from engine.telemetry.samples import ChecksObservation, Observation
 from tests.unit.agents.checked_site import DB, Site
 

@@ -20,10 +20,10 @@ from engine.incidents.views import Projection
 from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.step_commands import step_command
 from engine.incidents.views.summaries import open_incident_summary
-from engine.notify.web.controls import incident_controls
-from engine.notify.web.exchange import Session
 from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
 from engine.stream.queries import ChangesQuery, HistoryQuery, IncidentQuery, LogQuery, QueryFailed
+from engine.web.controls import incident_controls
+from engine.web.exchange import Session
 from tests.cluster_harness import OPERATOR, ClusterHarness
 from tests.console.briefed_states import waiting
 from tests.unit.agents.checked_site import DB, WEB

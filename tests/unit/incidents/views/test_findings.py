@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from engine.assistant.mcp_tools.formatting import format_fleet_state
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -17,7 +18,6 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.incidents.finding_store import FILE_NAME, read_findings
-from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.listing import row_of, with_finding_text
 from engine.incidents.views import Projection
 from engine.incidents.views.coverage import unavailable_check_rows
@@ -27,12 +27,12 @@ from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import EngineStatusReport, FieldLabel
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
-from engine.notify.summary.findings import as_past, failing_routes
-from engine.notify.summary.formatting import describe_impact
-from engine.notify.summary.model import IncidentSummary, UserImpact
-from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState
+from engine.summary.findings import as_past, failing_routes
+from engine.summary.formatting import describe_impact
+from engine.summary.model import IncidentSummary, UserImpact
+from engine.summary.traffic_impact import MeasuredTraffic
 from engine.telemetry.sliding_window import USERS
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI

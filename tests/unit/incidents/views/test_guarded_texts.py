@@ -12,10 +12,10 @@ from engine.core.types import GuardedAction, Signed, Submission
 from engine.incidents.views.incident import incident_row
 from engine.incidents.views.operation_text import plan_in_words
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.guarded_phrases import irreversibility_warning
-from engine.notify.summary.phrases import describe_action
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.state import IncidentRow
+from engine.summary.guarded_phrases import irreversibility_warning
+from engine.summary.phrases import describe_action
 from tests.cluster_harness import (
     AGENTS,
     OPERATOR,

@@ -27,9 +27,9 @@ from engine.incidents.views import Projection
 from engine.incidents.views.alarms import freeze_alarms
 from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.notify.engine_status import NotificationStage, OpenProblem
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import UserImpact
 from engine.remediation.resources.bindings import Supervisord
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import UserImpact
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (

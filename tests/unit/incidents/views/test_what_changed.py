@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.shared.command_rules import describe_plan
+from engine.assistant.mcp_tools.formatting import format_fleet_state
 from engine.changes.model import Change, JudgedChange
 from engine.changes.observer import ChangeOwner
 from engine.consensus.state_machine import IncidentStatus
@@ -19,7 +20,6 @@ from engine.core.types import (
     StepFailureExplained,
 )
 from engine.incidents.change_history import FILE_NAME, with_current_entries
-from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.blocks import Code
 from engine.incidents.postmortem.change_blocks import change_blocks, undo_items
 from engine.incidents.state_history import StateHistory, read_incident_details
@@ -46,17 +46,17 @@ from engine.notify.engine_status import (
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
 from engine.notify.message import lines_of
-from engine.notify.summary.change_text import (
+from engine.remediation.actuator.authorization import PLAN_EXPIRED
+from engine.stream.changes import ChangeHistory
+from engine.summary.change_text import (
     MAX_EXCERPT_LINES,
     diff_excerpt,
     for_llm,
     shared_edits,
     shown_change,
 )
-from engine.notify.summary.impact import ImpactTracker
-from engine.notify.summary.model import IncidentAction
-from engine.remediation.actuator.authorization import PLAN_EXPIRED
-from engine.stream.changes import ChangeHistory
+from engine.summary.impact import ImpactTracker
+from engine.summary.model import IncidentAction
 from tests.cluster_harness import ACTUATOR, restart
 from tests.console_text import incident_text
 from tests.example_changes import DIFF, HEALTHY, ROUTE, UNHEALTHY, entry, store

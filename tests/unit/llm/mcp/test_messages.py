@@ -12,14 +12,14 @@ from aiohttp.test_utils import TestServer
 from hypothesis import given
 from hypothesis import strategies as st
 
+from engine.assistant.mcp_tools.backend import LedgerToolBackend
+from engine.assistant.mcp_tools.definitions import read, resources, tools
+from engine.assistant.mcp_tools.formatting import suggested_commands
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import Policy
-from engine.incidents.mcp_tools.backend import LedgerToolBackend
-from engine.incidents.mcp_tools.definitions import read, resources, tools
-from engine.incidents.mcp_tools.formatting import suggested_commands
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.state_history import StateHistory
 from engine.llm.mcp import messages

@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.types import FaultKind
-from engine.notify.summary.formatting import headline
-from engine.notify.summary.model import IncidentSummary, PrecedingChange, SuspectedCause, UserImpact
+from engine.summary.formatting import headline
+from engine.summary.model import IncidentSummary, PrecedingChange, SuspectedCause, UserImpact
 
 OPEN = IncidentSummary("shop/orders#1", "open", "orders")
 

@@ -5,6 +5,9 @@ from pathlib import Path
 import pytest
 
 from engine.agents.detect.sources import sources_of
+from engine.assistant.ask.briefing import build_llm_request
+from engine.assistant.ask.builtin_answer import AnswerFacts
+from engine.assistant.ask.question import ParsedQuestion
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import (
     Anomaly,
@@ -32,17 +35,15 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
-from engine.incidents.ask.briefing import build_llm_request
-from engine.incidents.ask.builtin_answer import AnswerFacts
-from engine.incidents.ask.question import ParsedQuestion
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.llm.request import LlmTask
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
-from engine.notify.summary.builder import SummaryContext, build_summary
-from engine.notify.summary.formatting import (
+from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.formatting import (
     capitalize_first,
     describe_actions,
     describe_alerts,
@@ -50,10 +51,9 @@ from engine.notify.summary.formatting import (
     format_user_share,
     headline,
 )
-from engine.notify.summary.impact import ImpactMeter, ImpactTracker
-from engine.notify.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
-from engine.notify.summary.phrases import CAUSE_PHRASES, describe_action
-from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
+from engine.summary.impact import ImpactMeter, ImpactTracker
+from engine.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
+from engine.summary.phrases import CAUSE_PHRASES, describe_action
 from engine.telemetry.known_causes import CAUSES, cause_in
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow

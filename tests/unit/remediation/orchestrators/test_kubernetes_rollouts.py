@@ -7,6 +7,7 @@ import pytest
 
 from engine.core.lifecycle import OrchestratorPhase, Who
 from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
+from engine.kubernetes_diagnosis.state import REVISION, Condition, unix_ms
 from engine.remediation.orchestrators.kubernetes import change
 from engine.remediation.orchestrators.kubernetes.patches import (
     manager_for,
@@ -24,7 +25,6 @@ from engine.remediation.orchestrators.kubernetes.rollouts import (
     workloads_in,
 )
 from engine.remediation.orchestrators.kubernetes.startup import startup_timeout_ms
-from engine.remediation.orchestrators.kubernetes.state import REVISION, Condition, unix_ms
 from engine.remediation.resources.bindings import Kubernetes
 
 BINDING = Kubernetes("prod", "shop", "orders")

@@ -5,6 +5,7 @@ import pytest
 
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
+from engine.kubernetes_diagnosis.state import Deployment, Metadata, Spec
 from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
 from engine.remediation.orchestrators.kubernetes.scaling import (
@@ -13,7 +14,6 @@ from engine.remediation.orchestrators.kubernetes.scaling import (
     objection_to_scaling,
     scaling_patch,
 )
-from engine.remediation.orchestrators.kubernetes.state import Deployment, Metadata, Spec
 from engine.remediation.resources.bindings import Kubernetes
 
 ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)

@@ -13,9 +13,9 @@ from engine.core.io.command_output import (
     output_size_error,
     parse_json_output,
 )
+from engine.kubernetes_diagnosis.objects import parse_objects
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.docker.state import parse_containers
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from engine.remediation.orchestrators.kubernetes.rollouts import rollouts_in
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response

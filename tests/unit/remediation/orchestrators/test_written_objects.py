@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.remediation.orchestrators.kubernetes.value_parsing import (
+from engine.kubernetes_diagnosis.value_parsing import (
     has_valid_syntax,
     parse_quantity,
 )

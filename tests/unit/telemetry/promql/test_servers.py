@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from engine.incidents.backtest import prometheus_client
-from engine.incidents.backtest.query_plan import TimeChunk
-from engine.incidents.backtest.response_cache import PrometheusResponseCache
+from engine.backtest import prometheus_client
+from engine.backtest.query_plan import TimeChunk
+from engine.backtest.response_cache import PrometheusResponseCache
 from engine.telemetry.adapters.prometheus_api import headers_of
 from engine.telemetry.adapters.prometheus_discovered import metric_points
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig

@@ -10,9 +10,9 @@ import msgspec
 
 from engine.changes.observer import ContentFormat, Part
 from engine.core.types import ChangeKind
+from engine.kubernetes_diagnosis.state import unix_ms
 from engine.remediation.orchestrators.kubernetes.patches import OWN_FIELD_MANAGER
 from engine.remediation.orchestrators.kubernetes.releases import RESTARTED
-from engine.remediation.orchestrators.kubernetes.state import unix_ms
 from engine.remediation.orchestrators.kubernetes.versions import ObjectKey
 
 RawObject = Mapping[str, Any]

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from engine.changes.observer import ChangeOwner, Part
 from engine.core.types import ChangeKind
+from engine.kubernetes_diagnosis.state import REVISION
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.changes.gitops import Synced, with_previous
 from engine.remediation.orchestrators.kubernetes.changes.objects import (
@@ -23,7 +24,6 @@ from engine.remediation.orchestrators.kubernetes.owners import (
     helm_rollback_line,
     owner_from_metadata,
 )
-from engine.remediation.orchestrators.kubernetes.state import REVISION
 from engine.remediation.orchestrators.kubernetes.versions import ObjectKey
 
 PartKey = tuple[str, ChangeKind, str]

@@ -7,8 +7,8 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from engine.core.installation import COMMAND
+from engine.kubernetes_diagnosis.history import FindingHistory
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.diagnose.history import FindingHistory
 from engine.remediation.orchestrators.kubernetes.kubectl_errors import explain_failure
 from engine.remediation.orchestrators.kubernetes.object_store import list_text
 from engine.remediation.orchestrators.kubernetes.resources import RESOURCES, Resource

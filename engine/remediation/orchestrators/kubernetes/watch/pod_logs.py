@@ -7,10 +7,10 @@ from urllib.parse import quote
 
 import msgspec
 
+from engine.kubernetes_diagnosis.state import Pod
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.log_selection import started_containers
 from engine.remediation.orchestrators.kubernetes.logs import rfc3339
-from engine.remediation.orchestrators.kubernetes.state import Pod
 from engine.remediation.orchestrators.kubernetes.watch.api import ApiError, ClusterApi
 from engine.remediation.orchestrators.kubernetes.watch.namespace import namespace_cache
 

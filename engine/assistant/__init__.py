@@ -1,0 +1,1 @@
+"""Answers to questions about incidents: `ask`, the MCP tools and investigations by a language model."""

@@ -1,0 +1,104 @@
+"""Lost nodes, container restarts and scale-outs in past metrics. No I/O."""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from engine.backtest.fleet_history import NODE_LOST
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import listed
+from engine.telemetry.promql import labels
+from engine.telemetry.promql.answers import Sample
+from engine.telemetry.promql.exporters.base import ExporterChecks, FleetView, either, formula
+from engine.telemetry.promql.exporters.containers import RESTARTS
+from engine.telemetry.promql.exporters.hosts import NodeChecks, machine_names
+from engine.telemetry.promql.naming import short_host
+from engine.telemetry.promql.syntax import WINDOW, tagged
+
+__all__ = ["RESTARTED", "SCALED", "LostNodeChecks", "workload_events_query"]
+
+RESTARTED, SCALED = "restarted", "scaled"
+"""The signals of ``workload_events_query``."""
+_READY, _PODS = "kube_node_status_condition", "kube_pod_info"
+_WANTED = ("kube_deployment_spec_replicas", "kube_statefulset_replicas")
+
+
+class LostNodeChecks(ExporterChecks):
+    """The nodes that are not Ready, and the machines whose node_exporter does not answer.
+
+    The second alone is a warning, because only the exporter may have stopped.
+    """
+
+    name = "lost nodes"
+    anchors = (_PODS, *NodeChecks.anchors)
+    checks = ()
+
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
+        rows = fleet.inventory.rows_of(NodeChecks.anchors)
+        self._exporters = {it.get("instance", ""): it for it in rows}
+
+    def signals(self) -> dict[str, str]:
+        """Return the signals of the lost nodes and of the pods that are assigned to them."""
+        by_pod = self._by("node", *self.fleet.inventory.present([_PODS], labels.POD))
+        ready = self._last(self._by("node"), _READY, where='condition="Ready",status="true"')
+        not_ready = formula("{} == 0", ready)
+        jobs = sorted({it.get("job", "") for it in self._exporters.values()})
+        by = self._by("instance")
+        up = either(*(self._last(by, "up", where=f"job={json.dumps(it)}") for it in jobs))
+        return {
+            "not_ready": not_ready,
+            "pod": formula("{} and on (node) {}", self._last(by_pod, _PODS), not_ready),
+            "silent": formula("{} == 0", up),
+        }
+
+    def evaluate(self, samples: Sequence[Sample], now_ms: int) -> Iterator[CheckFinding]:
+        """Yield a finding for each lost node that has monitored services."""
+        fleet, not_ready = self.fleet, set[str]()
+        pods, silent = defaultdict[str, set[str]](set), dict[str, list[str]]()
+        for row, _ in (it for it in samples if not fleet.namer.objection(it.labels)):
+            node, instance = short_host(row.get("node", "")), row.get("instance", "")
+            if row.get("signal") == "not_ready":
+                not_ready.add(node)
+            elif row.get("signal") == "pod":
+                pods[node].add(fleet.namer.workload(row))
+            elif instance in self._exporters and (
+                names := machine_names(fleet, self._exporters[instance])
+            ):
+                silent[names[0]] = names
+        for node in sorted({*not_ready, *silent}):
+            residents = pods[node]
+            if node not in not_ready or _PODS not in fleet.inventory.names:
+                names = silent.get(node, [node])
+                residents = {it for name in names for it in fleet.residents.get(name, ())}
+            signs = ["was not Ready"] * (node in not_ready)
+            signs += ["stopped answering node_exporter scrapes"] * (node in silent)
+            if services := sorted(filter(fleet.namer.is_monitored, residents)):
+                yield CheckFinding(
+                    check=NODE_LOST,
+                    severity=(
+                        FindingSeverity.CRITICAL if node in not_ready else FindingSeverity.WARNING
+                    ),
+                    object=CheckedObject("node", node),
+                    summary=f"The node {node}, which ran {listed(services)}, {' and '.join(signs)}.",
+                    affected=tuple(services),
+                    since_ms=now_ms,
+                )
+
+
+def workload_events_query(fleet: FleetView) -> str:
+    """Return the PromQL for the rises of restart counters and of desired replicas in one step.
+
+    It has the placeholders ``WINDOW`` and ``{step}``, and is empty without kube-state-metrics.
+    """
+    inventory = fleet.inventory
+
+    def rise(name: str) -> str:
+        if name not in inventory.names:
+            return ""
+        keys = (*labels.SCOPE, *labels.POD, *labels.CONTAINER, *labels.WORKLOAD)
+        last = f"max by {inventory.syntax.listed(keys)} (last_over_time({name}{WINDOW}"
+        return f"({last})) - {last} offset {{step}})) > 0)"
+
+    signals = {RESTARTED: rise(RESTARTS), SCALED: either(*map(rise, _WANTED))}
+    return tagged({name: it for name, it in signals.items() if it})

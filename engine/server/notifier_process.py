@@ -1,0 +1,373 @@
+"""The notifier's process. Each cluster has one, and only it holds the notification tokens."""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import closing
+from functools import partial
+from typing import Protocol
+
+import aiohttp
+import structlog
+
+from engine.core.clock import Clock, SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.core.process.child_config import read_child_config, write_child_config
+from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
+from engine.core.signing import Ed25519Signer, Signer
+from engine.notify.ask_subprocess import AskRunner
+from engine.notify.channel_setup import build_channels, zone_of
+from engine.notify.channels.discord import DiscordChannel
+from engine.notify.channels.discord_clicks import DiscordClicks
+from engine.notify.channels.handover import previously_delivered_alarms
+from engine.notify.channels.pagerduty_responses import PagerDutyResponsePoller
+from engine.notify.channels.slack import SlackChannel
+from engine.notify.channels.slack_clicks import SlackClicks
+from engine.notify.channels.slack_questions import SlackQuestionHandler
+from engine.notify.channels.telegram import TelegramChannel
+from engine.notify.channels.telegram_responses import TelegramResponseListener
+from engine.notify.delivery import DeliveryMode
+from engine.notify.dispatcher import ChannelProfile, Dispatcher
+from engine.notify.engine_socket import serve_engine
+from engine.notify.engine_status import EngineStatusReport, NotifierReply
+from engine.notify.heartbeat import Heartbeat
+from engine.notify.journal import DeliveryJournal
+from engine.notify.message import NotificationMessage, message_of
+from engine.notify.message import format_time_of_day as time_of_day
+from engine.notify.responses import NotificationResponse
+from engine.notify.secrets import Secrets
+from engine.notify.self_monitoring import ENGINE_SILENCE_MS
+from engine.notify.sender import DesiredNotification, Sender
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.web.address import read_web_address
+from engine.web.pages import IncidentWebPages
+from engine.web.site_socket import serve_site
+
+DISPATCH_INTERVAL_S = 0.25
+ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0
+"""While the engine is down: how often to check for a new one, and how long to keep running."""
+TASK_RESTART_DELAY_S = 5.0
+"""Delay before a crashed auxiliary task is restarted."""
+MAX_EARLY_RESPONSES = 64
+"""Maximum number of responses buffered at startup until the current notifications are known."""
+
+log = structlog.get_logger()
+
+
+class _ResponseSource(Protocol):
+    """A task that receives people's acknowledgements and notes from one channel."""
+
+    why: str
+    """The reason why responses cannot be received, or empty if they can."""
+
+    async def run(self) -> None:
+        """Receive responses until cancelled."""
+        ...
+
+
+async def _keep_restarting(run: Callable[[], Awaitable[None]]) -> None:
+    """Run an auxiliary task and restart it after errors, so that a bug in it cannot stop notifications."""
+    while True:
+        try:
+            await run()
+        except Exception as error:
+            # Log only the type, because the message may contain a secret URL.
+            log.error("broken_beside", why=type(error).__name__)
+        await asyncio.sleep(TASK_RESTART_DELAY_S)
+
+
+def _has_secret(secrets: Secrets, name: str) -> bool:
+    try:
+        return bool(secrets.find(name))
+    except Malformed as error:
+        log.warning("secret_not_used", why=str(error))
+        return False
+
+
+def write_notifier_config(paths: DataPaths, orders: NotifierProcessConfig) -> None:
+    """Save the notifier's configuration in the data directory for its next start."""
+    write_child_config(paths.teller_orders, orders)
+
+
+def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
+    """Read the notifier's configuration from the data directory.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    return read_child_config(paths.teller_orders, NotifierProcessConfig)
+
+
+async def run_notifier(paths: DataPaths) -> None:
+    """Run the notifier for the given data directory until cancelled.
+
+    Raises:
+        Malformed: Another notifier is running, or a file is invalid.
+        KeyFileError: The notifier's key is unusable.
+    """
+    # Allow only one notifier, because two would send everything twice.
+    await init_locked_process(paths.teller, "teller")
+    orders = read_notifier_config(paths)
+    signer = Ed25519Signer.load_or_create(paths.teller / "key")
+    with closing(DeliveryJournal(paths.teller_journal)) as journal:
+        async with aiohttp.ClientSession() as session:
+            teller = Notifier(paths, orders, signer, journal, session, SystemClock())
+            await teller.run()
+
+
+async def until_replaced(paths: DataPaths) -> None:
+    """Wait until a new engine process starts, or for at most a day.
+
+    This keeps the notifier running after the engine has died, so that it can report that outage.
+    """
+    for _ in range(int(MAX_WITHOUT_ENGINE_S / ENGINE_POLL_INTERVAL_S)):
+        await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
+        if lock_holder_pid(paths.engine) or not paths.teller.exists():
+            return
+
+
+class Notifier:
+    """The running notifier: a dispatcher that decides what to send, and a task for each channel."""
+
+    def __init__(
+        self,
+        paths: DataPaths,
+        orders: NotifierProcessConfig,
+        signer: Signer,
+        journal: DeliveryJournal,
+        session: aiohttp.ClientSession,
+        clock: Clock,
+    ) -> None:
+        """Set up the channels and resume from the state in ``journal``."""
+        self._paths = paths
+        self._signer = signer
+        self._journal = journal
+        self._clock = clock
+        self._tell = tell = orders.tell or NotifyConfig()
+        secrets = Secrets(tell.secrets)
+        crew = list(
+            build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
+        )
+        self.senders = {
+            it.member.name: Sender(it.member.name, it.way, journal, clock, it.gap_s, self._called)
+            for it in crew
+        }
+        self.couriers = self.senders
+        """Its former name."""
+        self._dispatcher = self._go_on([it.member for it in crew])
+        self._persons = {it.member.name: it.member.person for it in crew}
+        self._to = {it.member.name: it.member.to for it in crew}
+        self._told_once = {it.member.name for it in crew if it.member.habit is DeliveryMode.ONCE}
+        self._told_before = previously_delivered_alarms(paths.engine / "handover.jsonl")
+        self.pages = None
+        if tell.public_url:
+            self.pages = IncidentWebPages(tell, paths.links_key, journal, self.take, clock, paths)
+        self._situation: EngineStatusReport | None = None
+        self._heard_ms = 0
+        self._knows_messages = False
+        self._early: deque[NotificationResponse] = deque(maxlen=MAX_EARLY_RESPONSES)
+        self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
+        self._questions: SlackQuestionHandler | None = None
+        self._ears: dict[str, _ResponseSource] = {}
+        """The response listener of each channel, by channel name."""
+        self._with_warnings: list[TelegramResponseListener | DiscordChannel] = []
+        for one in crew:
+            if isinstance(one.way, SlackChannel) and _has_secret(secrets, "slack-app-token"):
+                asking, has_model = AskRunner(paths.private), paths.scribe_socket.exists
+                self._questions = SlackQuestionHandler(
+                    one.way, asking, self.incident_at, has_model, clock
+                )
+                clicks = SlackClicks(one.way, session, self.take, self._questions.take)
+                self._ears["Slack"] = clicks
+            elif isinstance(one.way, TelegramChannel):
+                message_at = partial(journal.standing_below, "telegram")
+                self._ears["Telegram"] = telegram = TelegramResponseListener(
+                    one.way, self.take, message_at
+                )
+                self._with_warnings.append(telegram)
+            elif isinstance(one.way, DiscordChannel):
+                self._ears["Discord"] = DiscordClicks(one.way, secrets, session, self.take)
+                self._with_warnings.append(one.way)
+        if "pagerduty" in self.senders and _has_secret(secrets, "pagerduty-api-token"):
+            answers = PagerDutyResponsePoller(tell, secrets, session, self._alerts, self.take)
+            self._ears["PagerDuty"] = answers
+
+    def _go_on(self, members: list[ChannelProfile]) -> Dispatcher:
+        try:
+            return Dispatcher(self._tell, members, self._journal.state)
+        except Malformed as error:
+            # Notification names are deterministic, so the channels still recognize the open ones.
+            log.warning("memory_not_used", why=str(error))
+            return Dispatcher(self._tell, members)
+
+    async def run(self) -> None:
+        """Serve the engine's socket, dispatch and send notifications until cancelled."""
+        async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._think())
+            if self.pages is not None and self._paths.is_isolated:
+                serve = partial(serve_site, self._paths.site_socket, self.pages.site, self._clock)
+                tasks.create_task(_keep_restarting(serve))
+            elif self.pages is not None:
+                tasks.create_task(_keep_restarting(self.pages.server.run))
+            for sender in self.senders.values():
+                tasks.create_task(sender.run())
+            for ear in self._ears.values():
+                tasks.create_task(_keep_restarting(ear.run))
+            if self._questions is not None:
+                tasks.create_task(_keep_restarting(self._questions.run))
+            if self._heartbeat is not None:
+                tasks.create_task(_keep_restarting(partial(self._heartbeat.run, self._is_well)))
+
+    # --- engine status ----------------------------------------------------------------------------
+
+    def hear(self, situation: EngineStatusReport) -> NotifierReply:
+        """Store the engine's status report, and return the notifier's reply.
+
+        The reply holds warnings for the UI, and people's responses to submit to the ledger.
+        """
+        self._situation, self._heard_ms = situation, self._monotonic_ms()
+        said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
+        return NotifierReply(self.notices, said)
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """The notifier's status messages, such as delivery failures, that every UI client must show."""
+        zone, found = zone_of(self._tell), []
+        for name, sender in self.senders.items():
+            if sender.stuck_ms and name not in self._told_once:
+                since = time_of_day(sender.stuck_ms, zone)
+                found.append(f"notifications via {name} have FAILED since {since}: {sender.why}")
+        if self._dispatcher.passed_over:
+            steps = self._tell.steps
+            ways = ", ".join(
+                dict.fromkeys(steps[it].by for it in sorted(self._dispatcher.passed_over))
+            )
+            found.append(f"paging via {ways} failed, so the next step was paged instead")
+        if self._heartbeat is not None and self._heartbeat.why:
+            found.append(f"the heartbeat failed: {self._heartbeat.why}")
+        found += [
+            f"cannot receive acknowledgements from {it}: {ear.why}"
+            for it, ear in self._ears.items()
+            if ear.why
+        ]
+        found += [it.warning for it in self._with_warnings if it.warning]
+        if self._questions is not None and self._questions.why:
+            found.append(f"cannot answer questions in Slack: {self._questions.why}")
+        if why := self._web_problem():
+            found.append(f"cannot serve the incident pages that notifications link to: {why}")
+        return (*found, *self._of_handover())
+
+    def _web_problem(self) -> str:
+        if self.pages is None:
+            return ""
+        is_separate = self._paths.is_isolated
+        return read_web_address(self._paths).problem if is_separate else self.pages.server.why
+
+    def _of_handover(self) -> tuple[str, ...]:
+        """Return a UI notice on whether the newest alarm reached the ``[handover]`` command or webhook."""
+        senders, situation = [self.senders[it] for it in sorted(self._told_once)], self._situation
+        alarms = (*situation.alarms, *self._dispatcher.alarms) if situation is not None else ()
+        if situation is None or not senders or not alarms:
+            return ()
+        newest = alarms[-1]
+        if why := "; ".join(it.why for it in senders if it.why):
+            return (f"{newest.id}: escalation NOT delivered: {why}",)
+        message = message_of(newest, situation.fleet, situation.cluster)
+        is_told = newest.id in self._told_before or all(it.has(message) for it in senders)
+        return (f"{newest.id}: escalation delivered",) if is_told else ()
+
+    def _monotonic_ms(self) -> int:
+        return self._clock.monotonic_ns() // 1_000_000
+
+    # --- dispatching ------------------------------------------------------------------------------
+
+    async def _think(self) -> None:
+        while True:
+            self.think()
+            await asyncio.sleep(DISPATCH_INTERVAL_S)
+
+    def think(self) -> None:
+        """Compute the current notifications, save the state and update each channel's sender."""
+        if self._situation is None:
+            return
+        now_ms, monotonic_ms = self._clock.unix_ms(), self._monotonic_ms()
+        wanted = self._dispatcher.step(
+            self._situation,
+            monotonic_ms - self._heard_ms,
+            now_ms,
+            monotonic_ms,
+            self._journal.standing(),
+            self._has,
+        )
+        self._knows_messages = True
+        early = [it for it in self._early if self._dispatcher.take(it, now_ms)]
+        self._early.clear()
+        # Save before sending, so that a restarted notifier uses the same notification names.
+        self._journal.keep(self._dispatcher.state)
+        if self.pages is not None:
+            self.pages.step(self._dispatcher.messages, self._situation)
+            for answer in early:
+                self.pages.answer(answer)
+        for name, rows in wanted.items():
+            if name in self._told_once:
+                self._journal.let_go(name, but={it.name for it, _ in rows})
+                letters = [
+                    DesiredNotification(it, how)
+                    for it, how in rows
+                    if it.alarm and it.alarm.id not in self._told_before
+                ]
+            else:
+                letters = [
+                    DesiredNotification(self._linked(it, self._persons[name]), how)
+                    for it, how in rows
+                ]
+            self.senders[name].want(letters)
+
+    def _linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
+        if self.pages is None or message.warnings:
+            return message
+        return self.pages.linked(message, person)
+
+    def _has(self, way: str, message: NotificationMessage) -> bool:
+        return self.senders[way].has(message)
+
+    def _called(self, way: str, message: NotificationMessage) -> None:
+        if self._situation is not None and way not in self._told_once:
+            self._dispatcher.called(way, message, self._situation, self._clock.unix_ms())
+            if self.pages is not None:
+                self.pages.call(way, message, self._to[way])
+            # Save immediately, because the page will not be sent again just to be recorded.
+            self._journal.keep(self._dispatcher.state)
+
+    def take(self, answer: NotificationResponse) -> None:
+        """Process a person's response to a notification."""
+        if not self._knows_messages:
+            # A response can arrive before the first dispatch has determined the notifications.
+            self._early.append(answer)
+        elif self._dispatcher.take(answer, self._clock.unix_ms()):
+            if self.pages is not None:
+                self.pages.answer(answer)
+            log.info("answered", way=answer.way, message=answer.message, note=bool(answer.text))
+            self.think()
+
+    def incident_at(self, place: str) -> str:
+        """Return the number of the incident that a Slack message reports, given the message's timestamp."""
+        message = self._journal.standing_below("slack", place)
+        return self._dispatcher.incident_of(message).rpartition("#")[2]
+
+    def _alerts(self) -> dict[str, str]:
+        standing = self._journal.standing_at("pagerduty")
+        return {name: receipt.get("key", name) for name, receipt in standing.items()}
+
+    def _is_well(self) -> bool:
+        """Check whether the system is healthy enough to send a heartbeat.
+
+        The agents must have a quorum, the engine must be reporting, no alarm about the swarm may be
+        active, and no page may be failing to deliver.
+        """
+        if self._situation is None or self._dispatcher.alarms:
+            return False
+        silent_ms = self._monotonic_ms() - self._heard_ms
+        stuck = any(it.is_page_stuck for it in self.senders.values())
+        return self._situation.ready and silent_ms < ENGINE_SILENCE_MS and not stuck

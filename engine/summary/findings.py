@@ -1,0 +1,166 @@
+"""Converts the findings of direct checks to the form in which people see them. No I/O.
+
+The ledger has only ids and numbers. ``registry_finding`` words a finding from those alone, so its
+result may go to an LLM. The result of ``reported_finding`` has text from the monitored system and
+is for people only.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.checks.traffic.findings import ALL_ROUTES
+from engine.consensus.cluster.finding_refs import (
+    check_finding_digest,
+    finding_digest,
+    machine_subject,
+)
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
+from engine.consensus.state_machine.check_findings import active_findings
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.core.installation import COMMAND
+from engine.core.types import Digest, Finding, SourceKind
+from engine.stream.changes import UNHEALTHY_CHECK
+from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
+from engine.stream.state import WarningRow
+from engine.summary.phrases import is_finding_anomaly
+from engine.telemetry.check_results import TRAFFIC_PREFIX
+
+MAX_DETAILS = 12
+MAX_FINDINGS_PER_INCIDENT = 8
+_DIGEST_NAME = "sha256:"
+_RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
+
+
+def registry_finding(finding: Finding) -> ShownFinding:
+    """Describe a ledger finding by its check's title, its object and its value."""
+    check, found = CHECKS.get(finding.check), finding.object
+    name = "" if found.name.startswith(_DIGEST_NAME) else found.name
+    parts = (
+        f"{found.kind} {name}" if name else "",
+        f"service {finding.service}" if finding.service not in ("", name) else "",
+        _measurement(finding.value, check.unit) if check is not None else "",
+    )
+    title = check.title if check is not None else f"The check {finding.check} has found a problem"
+    about = ", ".join(filter(None, parts))
+    return ShownFinding(
+        id=finding_digest(finding).hex(),
+        check=finding.check,
+        object=FindingObject(found.kind, found.name),
+        summary=f"{title} ({about})" if about else title,
+        next_command=f"{COMMAND} inspect",
+        service=finding.service,
+        node=found.node,
+        is_critical=finding.severity == FindingSeverity.CRITICAL,
+        value=finding.value,
+        since_ms=finding.since_ms,
+    )
+
+
+def _measurement(value: int, unit: str) -> str:
+    unit = unit.partition(";")[0]
+    if unit.startswith("per mille"):
+        return f"{value / 10:.0f}%{unit.removeprefix('per mille')}"
+    return f"{value:,} {unit}" if unit else ""
+
+
+def describe_without_text(warning: WarningRow) -> str:
+    """Describe a warning by its check and its service alone, so that an LLM may receive the result."""
+    check = CHECKS.get(warning.check)
+    title = check.title if check is not None else "A check has found a problem"
+    if warning.check == UNHEALTHY_CHECK:
+        title = "A change was judged unhealthy"
+    elif warning.check == DEGRADED_CHECK:
+        title = "A Kubernetes workload is degraded"
+    return f"{title} ({f'service {warning.service}' if warning.service else 'host'})"
+
+
+def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
+    """Return a finding from the check report of ``node``, with its texts as single lines."""
+    return ShownFinding(
+        id=check_finding_digest(finding, node).hex(),
+        check=finding.check,
+        object=FindingObject(_line(finding.object.kind), _line(finding.object.name)),
+        summary=_line(finding.summary),
+        next_command=_line(finding.next_command),
+        details=tuple(map(_line, finding.details[:MAX_DETAILS])),
+        service=finding.service,
+        node=node,
+        is_critical=finding.severity is FindingSeverity.CRITICAL,
+        value=finding.value,
+        since_ms=finding.since_ms,
+    )
+
+
+def _line(text: str) -> str:
+    return "".join(it if it.isprintable() else " " for it in text[:MAX_TEXT_CHARS])
+
+
+def as_past(finding: ShownFinding) -> ShownFinding:
+    """Reword a finding for a closed incident: ``in the last 44 s`` becomes ``within 44 s``."""
+    summary = _RECENT_PERIOD.sub(
+        lambda it: "within " if it["one"] is None else "within one ", finding.summary
+    )
+    return replace(finding, summary=summary)
+
+
+def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:
+    """Return the routes that the findings name, or none if a finding is about all requests to a service."""
+    objects = [it.object for it in findings if it.check.startswith(TRAFFIC_PREFIX)]
+    is_route = (it.kind == "route" and it.name != ALL_ROUTES for it in objects)
+    names = [it.name for it in objects if not it.name.startswith(_DIGEST_NAME)]
+    return list(dict.fromkeys(names)) if all(is_route) else []
+
+
+def is_new_worst(finding: ShownFinding, other: ShownFinding) -> bool:
+    """Check whether ``finding`` differs from ``other``, an earlier state of it, and is at least as severe."""
+    is_as_severe = (finding.is_critical, finding.value) >= (other.is_critical, other.value)
+    return is_as_severe and finding != other
+
+
+def is_symptom(finding: ShownFinding) -> bool:
+    """Check whether ``finding`` shows that something fails, but not why."""
+    check = CHECKS.get(finding.check)
+    return check is None or check.role is CheckRole.SYMPTOM
+
+
+def ledger_findings(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> Iterator[Finding]:
+    """Yield the confirmed cause of ``incident``, then the active findings that f + 1 agents cite for it."""
+    if (cause := incident_cause(council, incident).finding) is not None:
+        yield cause
+    case = council.cases.get(incident.key)
+    cited = [
+        Digest(source.digest)
+        for source, agents in (case.sources.items() if case is not None else ())
+        if source.kind is SourceKind.CHECK and council.says_enough(agents)
+    ]
+    active = active_findings(council)
+    yield from (active[it] for it in cited if it in active)
+    if not cited and incident.status is IncidentStatus.OPEN:
+        # The first notification can be sent before the agents cite what opened the incident.
+        opened_by = {it.signal.service for it in incident.anomalies if is_finding_anomaly(it)}
+        for it in active.values():
+            subject = it.service or machine_subject(it.object.node)
+            if it.severity == FindingSeverity.CRITICAL and subject in opened_by:
+                yield it
+
+
+def findings_of(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+    texts: Sequence[ShownFinding] = (),
+) -> tuple[ShownFinding, ...]:
+    """Return the findings of ``incident``, with its confirmed cause first.
+
+    ``texts`` holds the incident's findings as the engine received them. Any other finding is
+    described from the registry.
+    """
+    recorded = ledger_findings(incident, council) if council is not None else ()
+    found = {it.id: it for it in map(registry_finding, recorded)} | {it.id: it for it in texts}
+    return tuple(found.values())[:MAX_FINDINGS_PER_INCIDENT]

@@ -1,0 +1,608 @@
+"""Text for an incident summary: what failed, what was done and how it ended. No I/O."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+
+from engine.checks import wording
+from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
+from engine.summary.actions import actor_name
+from engine.summary.builder import is_about_database
+from engine.summary.change_text import KIND_NAMES
+from engine.summary.findings import failing_routes, is_symptom
+from engine.summary.impact import MIN_IMPACT_PERMILLE
+from engine.summary.model import (
+    ExternalAlert,
+    IncidentAction,
+    IncidentSummary,
+    PagingEvent,
+    PrecedingChange,
+    SuspectedCause,
+    UserImpact,
+)
+from engine.summary.phrases import (
+    CAUSE_PHRASES,
+    CLIENT_LOGIN_PHRASE,
+    DATABASE_LOGIN_PHRASE,
+    FAULT_PHRASES,
+    in_tense,
+    join_with_and,
+    resolution_name,
+)
+from engine.telemetry.check_results import TRAFFIC_PREFIX
+from engine.telemetry.known_causes import CAUSES
+
+MAX_QUOTED_NOTES = 2
+MINUTE_MS, HOUR_MS = 60_000, 3_600_000
+BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
+_PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
+_ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
+_CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
+_CAUSE_UNKNOWN = "cause unknown"
+_NOT_CRASHES = frozenset(
+    kind.value
+    for kind, it in FINDING_EXPLANATIONS.items()
+    if not (it.is_symptom or it.restart_may_mend)
+)
+_SPECIFIC_FAULT_KINDS = frozenset(
+    {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
+)
+"""Fault kinds that are more informative than the cause found in a log line."""
+_OPEN_STATUS_TEXTS = {
+    IncidentStatus.CLAIMED: "Only one agent has detected it so far.",
+    IncidentStatus.HANDED_OVER: (
+        "Incident Commander has no more fixes to try and escalated the incident, which is "
+        "still open."
+    ),
+    IncidentStatus.TAKEN_OVER: "An operator has taken over the incident, which is still open.",
+    IncidentStatus.OBSERVED: (
+        "Incident Commander has a fix, but the policy is observe-only. The incident is still open."
+    ),
+    IncidentStatus.AWAITING_APPROVAL: "A fix is waiting for approval. The incident is still open.",
+}
+_FROZEN = (
+    "Incident Commander applies no fixes while automation is frozen. The incident is still open."
+)
+_ESCALATED_WITHOUT_FIX = (
+    "Incident Commander applied no fix and escalated the incident, which is still open."
+)
+
+
+def capitalize_first(text: str) -> str:
+    """Return ``text`` with its first letter in upper case."""
+    return text[:1].upper() + text[1:]
+
+
+# --- the problem ----------------------------------------------------------------------------------
+
+
+def logged_cause_id(cause: SuspectedCause) -> str:
+    """Return the ID of the cause found in the service's log, such as ``disk-full``.
+
+    Return "" if the diagnosed fault kind, such as a bad deployment, is more informative, or if the
+    orchestrator says why the service hangs.
+    """
+    if cause.kind is FaultKind.HANG and cause.complaint and cause.finding is None:
+        return ""
+    return "" if cause.kind in _SPECIFIC_FAULT_KINDS and cause.finding is None else cause.told
+
+
+def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
+    """Describe a cause, such as ``payments cannot log in to its database``.
+
+    ``release`` is the version that is named if the cause is a bad deployment.
+    """
+    if cause.finding is not None:
+        return cause.finding.statement
+    if cause.is_requested_undo:
+        return f"an operator requested the undo of a change of {cause.service}"
+    if cause.complaint_kind == CitationKind.STOP:
+        return f"{cause.service} was stopped and not started again"
+    phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
+    if is_about_database(cause):
+        phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
+    if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
+        phrase = "{} [is|was] unavailable"  # No container has exited.
+    if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
+        phrase, release = (
+            f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",
+            "",
+        )
+    version = f" ({release})" if release and cause.kind is FaultKind.BAD_DEPLOY else ""
+    text = in_tense(phrase, over=over).format(f"{cause.service}{version}")
+    return f"{text}: {cause.complaint}" if cause.complaint else text
+
+
+def describe_problem(account: IncidentSummary) -> str:
+    """Describe the problem: the root cause if it is known, otherwise the symptom."""
+    if account.cause is not None:
+        return _describe_cause(account, account.cause, over=account.is_over)
+    if account.declared_title:
+        return _observed_symptom(account) or account.declared_title
+    return _observed_symptom(account) or f"{_assumed_symptom(account)}; {_CAUSE_UNKNOWN}"
+
+
+def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bool) -> str:
+    own = [it for it in account.changes if it.service == cause.service]
+    blamed = [it for it in own if it.is_blamed]
+    releases = sorted((it for it in blamed or own if it.is_release), key=lambda it: it.at_ms)
+    return broke(cause, over=over, release=releases[-1].new if releases else "")
+
+
+def _observed_symptom(account: IncidentSummary) -> str:
+    """Describe the incident's first finding, its alerts or its first anomaly; "" if it has none."""
+    if account.finding is not None:
+        return account.finding.statement
+    if account.alerts:
+        return describe_alerts(account.alerts, over=account.is_over)
+    return account.signs[0].partition(" (usually ")[0] if account.signs else ""
+
+
+def _assumed_symptom(account: IncidentSummary) -> str:
+    """Describe an incident of which only the affected service is known."""
+    if account.subject == EXTERNAL_CALLER:
+        return describe_failure(account.subject, over=account.is_over)
+    return f"{account.subject} {'was' if account.is_over else 'is'} unhealthy"
+
+
+def describe_alerts(alerts: Sequence[ExternalAlert], *, over: bool) -> str:
+    """Describe external alerts, such as ``the alert “HighErrorRate” about payments is firing``."""
+    first, *more = alerts
+    others = f" and {len(more)} more" if more else ""
+    fires = in_tense(f"[{'are' if more else 'is'} firing|fired]", over=over)
+    # The alert name may contain brackets, so it must not go through ``in_tense``.
+    return f"the alert “{first.name}” about {first.service}{others} {fires}"
+
+
+def format_user_share(permille: int) -> str:
+    """Format a share of requests, such as ``40%``.
+
+    From 10% on it is rounded to tens, so that a notification is not edited on every measurement.
+    """
+    if permille >= 950:
+        return "nearly 100%"
+    if permille < 10:
+        return "less than 1%"
+    return f"{10 * round(permille / 100) if permille >= 95 else round(permille / 10)}%"
+
+
+def format_impact_share(felt: UserImpact) -> str:
+    """Format the share of failed requests, such as ``40%`` or ``at least 30%``. A lower bound is rounded down."""
+    if not felt.is_lower_bound or not 10 <= felt.permille < 950:
+        return format_user_share(felt.permille)
+    return f"at least {10 * (felt.permille // 100) or felt.permille // 10}%"
+
+
+def describe_what_fails(felt: UserImpact, *, over: bool) -> str:
+    """Return a phrase such as ``user requests fail``, which names the probes if only they failed."""
+    if felt.is_probe_only:
+        return f"probes of the user-facing URL {'failed' if over else 'fail'}"
+    return describe_failure(felt.subject, over=over)
+
+
+def slo_subject_name(subject: str) -> str:
+    """Return the display name of the feature that the SLO covers, or "requests" if it has none."""
+    return "requests" if subject == EXTERNAL_CALLER else subject
+
+
+def request_name(subject: str) -> str:
+    """Name the requests that the SLO covers: ``checkout requests``, or ``user requests``."""
+    return f"{'user' if subject in (EXTERNAL_CALLER, '') else subject} requests"
+
+
+def describe_failure(subject: str, *, over: bool) -> str:
+    """Return a phrase such as ``checkout requests fail`` or ``user requests failed``."""
+    return f"{request_name(subject)} {'failed' if over else 'fail'}"
+
+
+def describe_impact(account: IncidentSummary) -> str:
+    """Describe the user impact, such as ``40% of checkout requests fail``; "" if none is known."""
+    felt = account.felt
+    if not felt.subject or felt.is_kept:
+        return ""
+    if _has_recovered(account):
+        return f"{request_name(felt.subject)} succeed again"
+    has_share = felt.permille >= MIN_IMPACT_PERMILLE and not felt.is_probe_only
+    share = f"{format_impact_share(felt)} of " if has_share else ""
+    lasted = (
+        f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""
+    )
+    return f"{share}{describe_what_fails(felt, over=account.is_over)}{lasted}"
+
+
+def _has_recovered(account: IncidentSummary) -> bool:
+    """Check whether user requests succeed again although the incident is still open."""
+    return bool(account.felt.well_since_ms) and not account.is_over
+
+
+def strip_measurements(seen: str) -> str:
+    """Remove the percentages from the description of an anomaly.
+
+    The result reads like ``requests from customers to gateway fail``.
+    """
+    return _PERCENT_PREFIX.sub("", seen.partition(" (usually ")[0])
+
+
+def headline(account: IncidentSummary) -> str:
+    """Return the incident's headline: the user impact, then the problem.
+
+    Example: ``40% of checkout requests fail: payments cannot log in to its database``. A declared
+    incident begins with its title.
+    """
+    if not account.declared_title:
+        return _observed_headline(account)
+    is_observed = account.cause or describe_impact(account) or _observed_symptom(account)
+    title = f"{capitalize_first(account.declared_title)} (declared by {account.declared_by})"
+    return f"{title}. {_observed_headline(account)}" if is_observed else title
+
+
+def short_headline(account: IncidentSummary) -> str:
+    """Return one short sentence on what is broken, for screens that show the impact and cause below.
+
+    Example: ``The filesystem /var/lib/postgresql of db is full``.
+    """
+    cause = account.cause
+    if account.declared_title:
+        return capitalize_first(account.declared_title)
+    if cause is None:
+        symptom = _first_clause(strip_measurements(_observed_symptom(account)))
+        return capitalize_first(symptom or _assumed_symptom(account))
+    if cause.finding is not None:
+        return capitalize_first(_first_clause(cause.finding.statement))
+    text = broke(cause, over=account.is_over or _has_recovered(account))
+    status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
+    return capitalize_first(text.removesuffix(f": {cause.complaint}")) + status
+
+
+def _first_clause(statement: str) -> str:
+    """Return the first sentence of a statement, without the details in parentheses."""
+    return _CLAUSE_END.split(_ASIDE.sub("", statement), maxsplit=1)[0]
+
+
+def _observed_headline(account: IncidentSummary) -> str:
+    impact, cause = describe_impact(account), account.cause
+    if cause is not None and cause.finding is not None:
+        confirmed = f"Cause (confirmed): {cause.finding.statement}"
+        return capitalize_first(". ".join(filter(None, (impact, confirmed))))
+    if impact and _has_recovered(account):
+        # The fault may be fixed already, so the headline must not state that it still exists.
+        if cause is None or cause.is_requested_undo:
+            return capitalize_first(f"{impact}; the cause of the failure is unknown")
+        why = _describe_cause(account, cause, over=True)
+        status = "" if cause.is_confirmed else " (suspected)"
+        return capitalize_first(f"{impact}; they failed because {why}{status}")
+    if cause is not None:
+        status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
+        return (
+            capitalize_first(": ".join(filter(None, (impact, describe_problem(account))))) + status
+        )
+    if account.finding is not None and account.finding.check.startswith(TRAFFIC_PREFIX):
+        impact = ""  # The finding has its own share of failed requests.
+    symptom = _observed_symptom(account)
+    # Two different percentages in one line would seem to contradict each other.
+    seen = ": ".join(
+        filter(None, (impact, _PERCENT_PREFIX.sub("", symptom) if impact else symptom))
+    )
+    # A weak suspect is listed in the notification's body, but is not worth a headline.
+    has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
+    verdict = "cause not confirmed" if has_lead else _CAUSE_UNKNOWN
+    return capitalize_first(f"{seen or _assumed_symptom(account)}; {verdict}")
+
+
+def summary_text(account: IncidentSummary, noticed: str = "") -> str:
+    """Summarize the whole incident in a few sentences: headline, response and outcome."""
+    felt = account.felt
+    kept = f"; {describe_no_impact(felt)}" if felt.is_kept else ""
+    return f"{headline(account)}{kept}. {describe_response(account, noticed)}"
+
+
+def describe_no_impact(felt: UserImpact) -> str:
+    """Return a phrase such as ``no user impact was measured: 3 probes succeeded``."""
+    return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
+
+
+def describe_losses(account: IncidentSummary) -> str:
+    """Describe the failed user requests or the downtime, or return "" if neither was measured."""
+    felt = account.felt
+    if felt.is_kept:
+        return describe_no_impact(felt)
+    if felt.is_counted and not felt.asked:
+        return f"at least {felt.failed:,} user requests failed"
+    if felt.is_counted:
+        share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
+        least = "at least " if felt.is_lower_bound else ""
+        return f"{least}{felt.failed:,} of {felt.asked:,} user requests failed ({share})"
+    if felt.failed:
+        of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
+        return f"about {format_approximate(felt.failed)}{of_all} user requests failed"
+    if felt.subject and felt.lasted_ms:
+        lasted = format_time_span(felt.lasted_ms)
+        return (
+            f"{describe_what_fails(felt, over=True)} for {lasted}; the failed requests were not "
+            "counted"
+        )
+    return ""
+
+
+def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
+    """Describe a cause with its status, such as ``payments crashed (suspected)``."""
+    if cause.is_requested_undo:
+        return broke(cause, over=over)
+    return f"{broke(cause, over=over)} ({'confirmed' if cause.is_confirmed else 'suspected'})"
+
+
+# --- actions and outcome --------------------------------------------------------------------------
+
+
+def describe_actions(account: IncidentSummary) -> str:
+    """List all actions taken, in order, naming the actor unless it was the swarm."""
+    return join_with_and(list(dict.fromkeys(_action_with_actor(it) for it in account.deeds)))
+
+
+def _action_with_actor(it: IncidentAction) -> str:
+    return it.text if it.by is ChangeInitiator.SWARM else f"{actor_name(it.by)} {it.text}"
+
+
+def describe_response(account: IncidentSummary, noticed: str = "") -> str:
+    """Describe the response to the incident and its outcome in a few sentences.
+
+    ``noticed`` is the formatted time that the swarm took to detect the incident.
+    """
+    if account.status == IncidentStatus.UNFOUNDED:
+        return "Only one agent detected it, so it was closed as a false alarm."
+    if account.action_result:
+        losses = describe_losses(account) if account.felt.failed else ""
+        return " ".join(f"{capitalize_first(it)}." for it in (account.action_result, losses) if it)
+    return _describe_handling(account, noticed)
+
+
+def _describe_handling(account: IncidentSummary, noticed: str) -> str:
+    own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
+    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
+    helped = _join_action_texts([it for it in own if it.helped])
+    in_vain = [it for it in own if it.helped is False and not it.was_refused]
+    unclear = [it for it in own if it.helped is None and not it.was_refused]
+    refused = [it for it in own if it.was_refused]
+    said = [f"“{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]]
+    found = []
+    if account.frozen_ms and not account.is_frozen:
+        found.append(f"A freeze blocked automatic fixes for {format_time_span(account.frozen_ms)}.")
+    if refused:
+        why = f": {refused[-1].why}" if refused[-1].why else ""
+        found.append(
+            f"Incident Commander {_join_action_texts(refused)}, but that did not run{why}."
+        )
+    if in_vain:
+        found.append(
+            f"Incident Commander {_join_action_texts(in_vain)}, which did not help: "
+            f"{in_vain[-1].why}."
+        )
+    if helped:
+        noticed = (
+            f"detected the failure after {noticed} and "
+            if noticed and not account.declared_by
+            else ""
+        )
+        is_alone = not (in_vain or refused or said or account.looked_after_by)
+        found.append(
+            f"Incident Commander {noticed}{helped} "
+            f"{_describe_authorization(account, is_alone=is_alone)}."
+        )
+    elif unclear:
+        why = unclear[-1].why
+        doubt = f"; it is unknown whether that helped, because {why}" if why else ""
+        found.append(f"Incident Commander {_join_action_texts(unclear)}{doubt}.")
+    people = list(account.looked_after_by) if account.is_over and not helped else []
+    if people:
+        found.append(f"{capitalize_first(join_with_and(people))} responded to the incident.")
+    if others:
+        found.append(
+            f"{capitalize_first(join_with_and(with_repeat_counts(map(_action_with_actor, others))))}."
+        )
+    if said:
+        found.append(f"Notes: {join_with_and(said)}.")
+    if not account.is_over:
+        found.append(_describe_open_status(account, was_tried=bool(own)))
+    else:
+        if not helped:
+            found.append(
+                _describe_ending(
+                    account, is_somebodys=bool(others or said or people), was_tried=bool(own)
+                )
+            )
+        # Report the count only after the incident, because a rising count would keep changing the
+        # notifications.
+        if account.felt.failed and not account.felt.is_kept:
+            found.append(f"{capitalize_first(describe_losses(account))}.")
+    return " ".join(found)
+
+
+def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:
+    """Return the words that say who approved the swarm's fix or unfroze automation for it.
+
+    If nobody had to, the words are "automatically".
+    """
+    if account.approved_by:
+        return f"after {account.approved_by} approved"
+    if account.thawed_by:
+        return f"after {account.thawed_by} unfroze automation"
+    return f"automatically{', so nobody had to act' if is_alone else ''}"
+
+
+def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
+    """Return a sentence about the status of an open incident and who must act next."""
+    status = IncidentStatus(account.status)
+    if account.is_frozen:
+        return _FROZEN
+    if status is IncidentStatus.HANDED_OVER and account.closes_itself:
+        return "The incident of a manual action stays open until the agents see a healthy service."
+    if status is IncidentStatus.HANDED_OVER and account.declared_by:
+        return "The incident was declared, so it stays open until an operator resolves it."
+    if status is IncidentStatus.HANDED_OVER and not was_tried:
+        return _ESCALATED_WITHOUT_FIX
+    return _OPEN_STATUS_TEXTS.get(status, "Incident Commander is working on it.")
+
+
+def format_approximate(count: int) -> str:
+    """Format an estimated count, rounded to two significant digits."""
+    unit = 10 ** max(0, len(str(count)) - 2)
+    return f"{round(count / unit) * unit:,}"
+
+
+def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried: bool) -> str:
+    lasted_ms = account.ended_ms - account.since_ms if account.since_ms else 0
+    took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
+    if account.ended_as:
+        return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
+    if account.is_unverified:
+        return (
+            f"The incident was closed{took} without evidence of a recovery. The fault may remain."
+        )
+    if is_somebodys:
+        return f"The incident was resolved{took}."
+    if account.was_handed_over:
+        return f"Incident Commander had escalated the incident. It was resolved{took}."
+    if account.status == IncidentStatus.UNAIDED or was_tried:
+        return (
+            f"The incident was resolved{took}, by itself or by a manual fix that nobody recorded."
+        )
+    return f"The failure stopped{took} without any action by Incident Commander."
+
+
+def follow_up_task(account: IncidentSummary) -> str:
+    """Return the manual fix that may still be needed after the incident has ended.
+
+    The result is empty if an action helped, a person closed the incident, or no fix is known.
+    It is also empty for a cause that a check confirmed, because that check has seen it end.
+    After an undo, it is what must be corrected so that the change does not come back.
+    """
+    if account.is_over and account.what_changed is not None and account.what_changed.reminders:
+        return " ".join(account.what_changed.reminders).removesuffix(".")
+    if account.is_unverified:
+        return f"Test {join_with_and(failing_routes(account.findings) or ['what failed'])} yourself"
+    cause = account.cause
+    if (
+        not account.is_over
+        or account.ended_as
+        or cause is None
+        or cause.finding is not None
+        or any(it.helped for it in account.deeds)
+    ):
+        return ""
+    known = CAUSES.get(logged_cause_id(cause))
+    return capitalize_first(known.remedy) if known is not None else ""
+
+
+def describe_external_actions(account: IncidentSummary) -> list[str]:
+    """Return one sentence for each action not taken by the swarm and for each recent note."""
+    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
+    return [
+        *(capitalize_first(_action_with_actor(it)) for it in others),
+        *(f"Note: “{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]),
+    ]
+
+
+def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
+    """Describe a change, quoting at most ``most`` of its commits.
+
+    Example: ``a deployment rolled out a new release of payments (1 → 2) with 3 commits: “4f3efd4 Use
+    less memory” …``.
+    """
+    between = it.commits
+    if between is None:
+        return it.text
+    if between.why_not:
+        return f"{it.text}; the commits are unknown: {between.why_not}"
+    if not between.count:
+        return f"{it.text}, which is the same commit"
+    named = [f"“{one}”" for one in between.newest[:most]]
+    more = between.count - len(named)
+    named += [f"{more:,} more"] if more else []
+    commits = f"{between.count:,} commit{'s' if between.count > 1 else ''}"
+    return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {join_with_and(named)}"
+
+
+def describe_change_coverage(account: IncidentSummary) -> list[str]:
+    """Return the sentences that complete a list of changes: that there is none, or what it lacks."""
+    found = account.what_changed
+    if found is None:
+        return []
+    sentences = list(found.unseen)
+    if found.omitted:
+        sentences.insert(0, f"Older changes that are not listed: {found.omitted}.")
+    if account.changes:
+        return sentences
+    if found.quiet_ms < MINUTE_MS:
+        return sentences or [
+            "Changes from before the incident are unknown: monitoring had just begun."
+        ]
+    unit_ms = HOUR_MS if found.quiet_ms >= HOUR_MS else MINUTE_MS
+    span = wording.counted(found.quiet_ms // unit_ms, "hour" if unit_ms == HOUR_MS else "minute")
+    nothing = "No change was seen" if found.unseen else "Nothing changed"
+    if found.unrelated:
+        nothing += " in the affected services or their dependencies"
+        sentences.insert(0, f"Other services had {wording.counted(found.unrelated, 'change')}.")
+    return [f"{nothing} in the {span} before the incident.", *sentences]
+
+
+def describe_what_changed(
+    account: IncidentSummary,
+    at: Callable[[int], str] | None = None,
+    most: int = MAX_QUOTED_NOTES,
+) -> list[tuple[str, str]]:
+    """Answer "what changed?" with pairs of a label and a text, beginning with the blamed changes.
+
+    ``at`` formats the time of a change, and ``most`` limits the commits that are quoted for it.
+    """
+
+    def listed(*, is_blamed: bool) -> str:
+        changes = (it for it in account.changes if it.is_blamed is is_blamed)
+        texts = (f"{at(it.at_ms) if at else ''} {describe_change(it, most)}" for it in changes)
+        return "; ".join(with_repeat_counts(map(str.strip, texts)))
+
+    others = listed(is_blamed=False)
+    coverage = " ".join(describe_change_coverage(account))
+    rows = (
+        (BLAMED_LABEL, listed(is_blamed=True)),
+        (CHANGES_LABEL, ". ".join(filter(None, (others, coverage)))),
+    )
+    return [(label, text) for label, text in rows if text]
+
+
+def describe_page(it: PagingEvent) -> str:
+    """Describe a page or its acknowledgement.
+
+    Examples: ``paged via pagerduty``, ``paged ana via command``, ``ana acknowledged via slack``.
+    """
+    way = f" via {it.way}" if it.way else ""
+    return f"{it.person} acknowledged{way}" if it.answered else f"paged {it.person}".rstrip() + way
+
+
+def with_repeat_counts(deeds: Iterable[str]) -> list[str]:
+    """Deduplicate action descriptions and append "twice" or "N times" to repeated ones."""
+    times = {1: "", 2: " twice"}
+    return [f"{it}{times.get(n, f' {n} times')}" for it, n in Counter(deeds).items()]
+
+
+def _join_action_texts(deeds: list[IncidentAction]) -> str:
+    return join_with_and(list(dict.fromkeys(it.text for it in deeds)))
+
+
+def format_time_span(ms: int) -> str:
+    """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
+    seconds = max(0, ms) / 1_000
+    if seconds < 9.95:
+        return f"{seconds:.1f} s"
+    left = round(seconds)
+    for size, unit, part, smaller in (
+        (86_400, "d", 3_600, "h"),
+        (3_600, "h", 60, "min"),
+        (60, "min", 1, "s"),
+    ):
+        if left >= size:
+            rest = left % size // part
+            return f"{left // size} {unit}" + (f" {rest} {smaller}" if rest else "")
+    return f"{left} s"

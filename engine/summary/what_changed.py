@@ -1,0 +1,141 @@
+"""Selection of the changes that belong to an incident, and of those that it blames. No I/O."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from engine.changes.verdicts.blame import blamed_changes
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.core.types import AssessmentVerdict, ChangeKind, ChangeVerdict, FaultKind, RevertChange
+from engine.stream.changes import ChangeHistory, ShownChange, WhatChanged
+from engine.summary.change_text import undo_reminders
+from engine.summary.model import SuspectedCause
+from engine.summary.phrases import join_with_and
+
+LOOKBACK_MS = 24 * 3_600_000
+"""A change that is not blamed is listed if it was made at most this long before the incident."""
+SAME_DEPLOYMENT_MS = 30_000
+"""Changes of one service that go live within this time of each other are one deployment."""
+MAX_BLAMED = 4
+MAX_OTHERS = 5
+MAX_UNSEEN = 3
+MAX_NAMED_SERVICES = 6
+_CHANGE_FAULTS = frozenset({FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS})
+
+
+def what_changed(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    history: ChangeHistory,
+    suspects: Sequence[SuspectedCause],
+    since_ms: int,
+) -> WhatChanged:
+    """Return the changes that may explain an open incident, which began at ``since_ms``.
+
+    ``suspects`` are the incident's suspected causes, most likely first.
+    """
+    services = _related_services(incident, machine.manifest, suspects)
+    cited = cited_changes(incident, machine.genesis.f)
+    related = [it for it in history.changes if it.service in services or it.id in cited]
+    blamed = sorted((it for it in related if it.id in cited), key=lambda it: cited.index(it.id))
+    if not blamed and suspects and suspects[0].kind in _CHANGE_FAULTS:
+        blamed = _last_deployment(related, suspects[0].service, since_ms)
+    del blamed[MAX_BLAMED:]
+    others = [
+        it
+        for it in related
+        if it not in blamed
+        and it.live_ms >= since_ms - LOOKBACK_MS
+        and not (it.is_undo and it.at_ms >= since_ms)  # The summary lists that as an action.
+    ]
+    observed = [history.observed_ms[it] for it in services if it in history.observed_ms]
+    is_quiet = observed and not blamed and not others
+    quiet_ms = max(0, min(LOOKBACK_MS, since_ms - max(observed))) if is_quiet else 0
+    elsewhere = (it for it in history.changes if it.service not in services)
+    return WhatChanged(
+        blamed=tuple(blamed),
+        others=tuple(replace(it, diff="") for it in others[:MAX_OTHERS]),
+        omitted=max(0, len(others) - MAX_OTHERS),
+        quiet_ms=quiet_ms,
+        unseen=tuple(_unseen(services, history))[:MAX_UNSEEN],
+        unrelated=sum(it.live_ms >= since_ms - quiet_ms for it in elsewhere) if quiet_ms else 0,
+        reminders=undo_reminders(blamed, history.changes),
+    )
+
+
+def is_in_effect(change: ShownChange, changes: Iterable[ShownChange], at_ms: int) -> bool:
+    """Check whether ``change`` was neither undone nor replaced by one of ``changes`` before ``at_ms``."""
+    part = (change.service, change.kind, change.name)
+    return not 0 < change.reverted_ms < at_ms and not any(
+        (it.service, it.kind, it.name) == part and change.at_ms < it.at_ms < at_ms for it in changes
+    )
+
+
+def _related_services(
+    incident: IncidentLifecycleState, manifest: Manifest, suspects: Sequence[SuspectedCause]
+) -> list[str]:
+    """Return the incident's affected and suspected services, followed by their dependencies."""
+    signals = [it.signal for it in incident.anomalies]
+    found = list(
+        dict.fromkeys(
+            (*(it.service for it in suspects), incident.subject, *(it.service for it in signals))
+        )
+    )
+    for caller in found:
+        callees = dict.fromkeys(it.callee for it in manifest.call if it.caller == caller)
+        found += [it for it in callees if it not in found]
+    known = [str(it.name) for it in manifest.service]
+    # An incident about users or a machine may name no service, and then any service may matter.
+    return [it for it in found if it in known] or known
+
+
+def cited_changes(incident: IncidentLifecycleState, f: int) -> list[str]:
+    """Return the ids of the changes that the diagnosis blames, or that over ``f`` agents voted to undo.
+
+    An unhealthy verdict alone is no blame, because the incident may have another cause.
+    """
+    diagnosis = incident.last_conclusive_diagnosis
+    hypotheses = list(diagnosis.hypotheses[:1]) if diagnosis is not None else []
+    proposals = (it for attempt in incident.attempts for it in attempt.proposals.values())
+    plans = [it.plan for it in proposals if it.count(AssessmentVerdict.ACCEPT) > f]
+    found = [it.change for plan in plans for it in plan.actions if isinstance(it, RevertChange)]
+    for hypothesis in (*hypotheses, *(it.hypothesis for it in plans)):
+        found += blamed_changes(hypothesis)
+    return [it.hex() for it in dict.fromkeys(found)]
+
+
+def _last_deployment(
+    changes: Sequence[ShownChange], service: str, since_ms: int
+) -> list[ShownChange]:
+    """Return the changes that are meant by a diagnosis of a bad deployment which cites none."""
+    own = [
+        it
+        for it in changes
+        if it.service == service
+        and not it.is_undo
+        and since_ms - LOOKBACK_MS <= it.live_ms <= since_ms + SAME_DEPLOYMENT_MS
+        and is_in_effect(it, changes, since_ms)
+    ]
+    newest_ms = max((it.live_ms for it in own), default=0)
+    deployment = [
+        it
+        for it in own
+        if newest_ms - it.live_ms <= SAME_DEPLOYMENT_MS and it.verdict != ChangeVerdict.HEALTHY
+    ]
+    return sorted(deployment, key=lambda it: it.kind != ChangeKind.RELEASE)
+
+
+def _unseen(services: Sequence[str], history: ChangeHistory) -> Iterator[str]:
+    """Yield a sentence for the services that are not observed, and for each unreadable part of the others."""
+    if hidden := [it for it in services if it not in history.observed_ms]:
+        if (more := len(hidden) - MAX_NAMED_SERVICES) > 0:
+            hidden[MAX_NAMED_SERVICES:] = [f"{more} more services"]
+        yield f"Changes of {join_with_and(hidden)} cannot be seen."
+    unrelated = history.observed_ms.keys() - set(services)
+    for sentence in history.unreadable:
+        words = set(re.findall(r"[\w-]+", sentence))
+        if words.isdisjoint(unrelated) or not words.isdisjoint(services):
+            yield sentence

@@ -1,0 +1,150 @@
+"""The overview page: open incidents, services, hosts, warnings, changes and gaps. No I/O."""
+
+from collections.abc import Iterable
+from datetime import tzinfo
+from html import escape
+
+from engine.stream.state import (
+    ChangeRow,
+    Health,
+    HostRow,
+    IncidentRow,
+    ScreenState,
+    ServiceRow,
+    TrendRow,
+)
+from engine.summary.formatting import capitalize_first
+from engine.web.chart import (
+    Series,
+    error_series,
+    latency_series,
+    render_sparkline,
+    traffic_series,
+)
+from engine.web.exchange import Page
+from engine.web.incident_page import RELOAD_S, incident_rows, status_line, view_of_row
+from engine.web.layout import (
+    NOT_MEASURED,
+    card,
+    code,
+    format_time,
+    health_badge,
+    incident_url,
+    items,
+    paragraph,
+    service_link,
+    table,
+    text,
+    timed,
+)
+
+MAX_CHARTED_SERVICES = 40
+"""The number of services with sparklines. The others get one line each, which keeps the page small."""
+_URGENCY = (Health.BROKEN, Health.WARN, Health.UNKNOWN, Health.OK)
+_VERDICT_TONES = {"healthy": "ok", "unhealthy": "broken"}
+
+
+def overview_page(
+    state: ScreenState, controls: str, zone: tzinfo | None, warning: str = ""
+) -> Page:
+    """Lay out the state of the whole fleet, with the most urgent things first."""
+    incidents = [it for it in incident_rows(state) if not it.closed_ms]
+    services = sorted(state.services.values(), key=lambda it: (_URGENCY.index(it.health), it.name))
+    count = f"{len(incidents)} open incident{'' if len(incidents) == 1 else 's'}"
+    title = count if incidents else "Status unknown" if warning else "No open incidents"
+    healthy = sum(it.health is Health.OK for it in services)
+    facts = [f"{healthy} of {len(services)} services healthy"]
+    if state.agents:
+        agents = sum(it.health is Health.OK for it in state.agents.values())
+        facts.append(f"{agents} of {len(state.agents)} agents healthy")
+    facts.append(f"as of {format_time(state.at_ms, zone, '%H:%M %Z')}")
+    charted = (_service(it, state.trends.get(it.name)) for it in services[:MAX_CHARTED_SERVICES])
+    others = (
+        (service_link(it.name), health_badge(it.health)) for it in services[MAX_CHARTED_SERVICES:]
+    )
+    warnings = (
+        paragraph(it.statement, "caution") + code(it.next_command) for it in state.warnings.values()
+    )
+    gaps = (paragraph(it.summary) + paragraph(it.remedy, "hint") for it in state.gaps.values())
+    disabled = " disabled" if warning else ""
+    parts = {
+        "heading": f"<h1>{title}</h1>{paragraph(' · '.join(facts), 'hint')}"
+        + "".join(paragraph(capitalize_first(it), "banner warn") for it in state.notices),
+        "incidents": "".join(incident_card(it, state, zone) for it in incidents),
+        "primary": card(
+            "Services",
+            items(charted, "rows services") + table(("Other services", "Health"), others),
+        ),
+        "secondary": card("Warnings", items(warnings))
+        + card("Hosts", table(("Host", "CPU", "Memory", "Disk"), map(_host, state.hosts.values())))
+        + card("Recent changes", change_list(state.changes.values(), zone))
+        + card("Not monitored", items(gaps)),
+        "fleet": card(
+            "Automation", controls and f'<fieldset id="controls"{disabled}>{controls}</fieldset>'
+        ),
+    }
+    return Page(title, "overview", parts, warning, reload_s=RELOAD_S)
+
+
+def change_list(changes: Iterable[ChangeRow], zone: tzinfo | None) -> str:
+    """Render changes with their verdicts, newest first."""
+
+    def entry(it: ChangeRow) -> str:
+        tone = _VERDICT_TONES.get(it.verdict, "unknown")
+        undone = it.reverted_ms and f"undone at {format_time(it.reverted_ms, zone, '%H:%M')}"
+        facts = " · ".join(str(fact) for fact in (it.author and f"by {it.author}", undone) if fact)
+        body = (
+            f'{text(it.summary)}<p class="meta"><span class="badge {tone}">{text(it.verdict)}</span>'
+            f"{text(facts)}</p>"
+        )
+        return timed(it.at_ms, zone, body, "%b %d %H:%M")
+
+    return items(map(entry, sorted(changes, key=lambda it: -it.at_ms)), "timeline")
+
+
+def incident_card(row: IncidentRow, state: ScreenState, zone: tzinfo | None) -> str:
+    """Render an open incident as a link to its page."""
+    view = view_of_row(row, state, ())
+    label = "Review the fix" if row.needs_approval else "Open the incident"
+    return (
+        f'<a class="entry card broken" href="{incident_url(row.key)}">'
+        f"{status_line(view, state.at_ms, zone)}<b>{text(capitalize_first(view.brief.headline))}</b>"
+        f'{paragraph(view.brief.cause)}<p class="go">{label} →</p></a>'
+    )
+
+
+def _service(row: ServiceRow, trend: TrendRow | None) -> str:
+    note = row.worked_on or row.note
+    name = (
+        f'<div class="name">{service_link(row.name)}{health_badge(row.health)}'
+        f"{f'<small>{text(note)}</small>' if note else ''}</div>"
+    )
+    if trend is None:
+        return name
+    cells = (
+        ("probes" if trend.is_probe else "traffic", traffic_series(trend)),
+        ("errors", error_series(trend)),
+        ("latency", latency_series(trend)),
+    )
+    return name + "".join(_cell(label, series) for label, series in cells)
+
+
+def _cell(label: str, series: Series) -> str:
+    value = NOT_MEASURED if series.latest is None else series.describe(series.latest)
+    return (
+        f'<div class="value">{escape(value)} <small>{label}</small>{render_sparkline(series)}</div>'
+    )
+
+
+def _host(row: HostRow) -> tuple[str, ...]:
+    def usage(label: str, percent: int) -> str:
+        meter = f'<meter max="100" value="{percent}" low="80" high="92" optimum="0" aria-label="{label}"></meter>'
+        return f"{percent}%{meter}" if percent >= 0 else NOT_MEASURED
+
+    note = row.note or (row.disk_mount and f"fullest disk: {row.disk_mount}")
+    return (
+        f"{text(row.name)} {health_badge(row.health)}<small>{text(note)}</small>",
+        usage("CPU", row.cpu),
+        usage("Memory", row.memory),
+        usage("Disk", row.disk),
+    )
