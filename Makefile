@@ -33,7 +33,7 @@ CORE_TESTS := $(wildcard tests/unit/consensus/test_*.py) tests/scripts $(patsubs
 # Simulations of whole clusters, with 1,000 random seeds for the faults.
 STORMS := tests/simulator/test_storms.py
 # CPU-bound tests without deadlines: simulations, agents in virtual time, property tests and CDK stacks.
-PURE_FOLDERS := simulator laws unit/agents unit/consensus/state_machine unit/analysis/detection unit/analysis/diagnosis \
+PURE_FOLDERS := replay simulator laws unit/agents unit/consensus/state_machine unit/analysis/detection unit/analysis/diagnosis \
 	unit/evaluation unit/remediation/kubernetes unit/core/stats
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_probe_evidence unit/agents/test_agent_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \

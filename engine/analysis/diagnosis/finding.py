@@ -130,7 +130,7 @@ STRENGTH_WEIGHT = 0.5
 CONFIDENCE_INTERCEPT = -0.6
 """Coefficients of the confidence model, for the lead over the runner-up and for the top score.
 
-The three values are set by hand. ``docs/design/diagnosis.md`` reports their calibration.
+The three values are set by hand. ``docs/design/ranking.md`` reports their calibration.
 """
 
 

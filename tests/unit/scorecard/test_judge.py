@@ -64,9 +64,11 @@ def test_an_outage_breaks_the_gate_without_an_incident_and_its_notification(fiel
     assert judge(FAULT, recording((70, "500"), **fields)).breaks_gate
 
 
-def test_a_missed_fault_that_fails_few_visits_does_not_break_the_gate():
-    score = judge(FAULT, recording(*[(2, "ok"), (1, "500")] * 30))
-    assert (score.noticed, score.breaks_gate) == (False, False)
+def test_a_missed_fault_breaks_the_gate_only_if_users_feel_it():
+    assert judge(FAULT, recording(*[(2, "ok"), (1, "500")] * 30)).breaks_gate
+    unseen = recording((90, "ok"), check_passed_at=2, check_passes=True)
+    assert not judge(SILENT, unseen).breaks_gate
+    assert judge(replace(SILENT, is_felt=True), unseen).breaks_gate
 
 
 @pytest.mark.parametrize(

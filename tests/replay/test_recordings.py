@@ -1,0 +1,71 @@
+"""Every recorded scenario is replayed through the real planners, and none may get worse."""
+
+import lzma
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from engine.recording.file import read_recording
+from lab.replay.player import replay
+from lab.replay.scoring import ReplayScore, regressions
+from lab.replay.suite import (
+    RECORDINGS_DIR,
+    find_recordings,
+    read_accepted,
+    replay_file,
+    scenario_name,
+)
+
+RECORDINGS = find_recordings([RECORDINGS_DIR])
+MAX_TOTAL_BYTES = 16_000_000
+"""The size that docs/how-to/replay.md states."""
+MACHINE_PATH = re.compile(rb"/(?:root|home|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/")
+
+
+@pytest.mark.parametrize("path", RECORDINGS, ids=lambda it: f"{it.parent.name}/{scenario_name(it)}")
+def test_a_recorded_scenario_is_no_worse_than_accepted(path):
+    assert scenario_name(path) in read_accepted(path.parent), "run `lab replay --accept`"
+    result = replay_file(path)
+    assert result.is_fault is not None, "nothing declares the right answer"
+    assert result.regressions == ()
+
+
+def test_the_recordings_are_small_and_name_no_machine():
+    assert sum(it.stat().st_size for it in RECORDINGS) <= MAX_TOTAL_BYTES
+    assert not [it for it in RECORDINGS if MACHINE_PATH.search(lzma.decompress(it.read_bytes()))]
+
+
+def test_the_answer_comes_from_the_telemetry_and_not_from_the_recorded_ledger():
+    recording = read_recording(RECORDINGS_DIR / "wordpress" / "lock.json.xz")
+    blind = replace(recording, inputs=tuple(it for it in recording.inputs if it.kind != "checks"))
+    assert "mariadb locked" in replay(recording).causes
+    assert replay(blind).first_plan != replay(recording).first_plan
+
+
+ACCEPTED = ReplayScore(
+    first_plan="restart-service db",
+    opened_s=4,
+    planned_s=9,
+    right_service=True,
+    right_cause=True,
+    explained=True,
+)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"right_cause": False},
+        {"explained": False},
+        {"misleading": 1},
+        {"false_alarm": True},
+        {"first_plan": ""},
+        {"is_plan_harmful": True},
+        {"opened_s": None},
+        {"planned_s": 13},
+    ],
+)
+def test_each_kind_of_regression_is_reported(changes):
+    assert len(list(regressions(ACCEPTED, replace(ACCEPTED, **changes)))) == 1
+    assert not list(regressions(ACCEPTED, replace(ACCEPTED, opened_s=1, planned_s=11)))

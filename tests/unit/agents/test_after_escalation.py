@@ -1,0 +1,123 @@
+"""Five agents go on diagnosing an escalated incident, and respect an operator's rejection."""
+
+from datetime import UTC
+
+from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.cause_status import CauseStatus
+from engine.core.types import (
+    AttemptApproved,
+    FaultKind,
+    IncidentTakenOver,
+    RestartService,
+)
+from engine.incidents.explanation import DiagnosisStep, Explainer, PlanStep
+from engine.incidents.explanation_text import explanation_lines
+from engine.incidents.views.blockers import blocking_reason
+from tests.cluster_harness import OPERATOR, VERIFIER
+from tests.unit.agents.checked_site import CONNECTIONS, DB, FLEET, LOCK, OVERLOAD, Site
+
+
+def escalated_for_a_lock():
+    site = Site()
+    site.fail_users()
+    site.find(LOCK, DB)
+    site.run(20)
+    (incident,) = site.incidents
+    assert incident.status is IncidentStatus.HANDED_OVER
+    site.harness.key = incident.key
+    return site, incident
+
+
+def with_a_crash_instead(site):
+    site.findings = {}
+    site.kill(DB)
+    site.run(25)
+
+
+def reject(site, incident):
+    digest = plan_digest(incident.attempt.live.plan)
+    rejection = AttemptApproved(
+        site.harness.command(), incident.key, incident.attempt.number, digest, False
+    )
+    site.harness.say(OPERATOR, rejection)
+
+
+def test_an_unchanged_cause_is_not_reported_again():
+    site, incident = escalated_for_a_lock()
+    attempts = len(incident.attempts)
+    site.run(40)
+    assert (incident.status, len(incident.attempts)) == (IncidentStatus.HANDED_OVER, attempts)
+
+
+def test_a_new_cause_updates_the_incident_and_its_plan_needs_an_approval():
+    site, incident = escalated_for_a_lock()
+    with_a_crash_instead(site)
+    assert site.incidents == [incident]
+    assert (site.cause.service, site.cause.fault) == (DB, FaultKind.CRASH)
+    assert incident.status is IncidentStatus.AWAITING_APPROVAL
+    assert [type(it) for it in site.actions] == [RestartService]
+    assert "people are already handling" in blocking_reason(incident, site.council)
+
+
+def test_a_rejected_plan_returns_the_incident_and_is_not_proposed_again():
+    site, incident = escalated_for_a_lock()
+    with_a_crash_instead(site)
+    reject(site, incident)
+    site.run(30)
+    assert (incident.status, len(site.actions)) == (IncidentStatus.HANDED_OVER, 1)
+    assert blocking_reason(incident, site.council) == "an operator rejected the fix"
+
+
+def test_after_a_takeover_a_new_cause_is_shown_but_gets_no_plan():
+    site, incident = escalated_for_a_lock()
+    site.harness.say(
+        OPERATOR, IncidentTakenOver(site.harness.command(), incident.key, incident.version)
+    )
+    with_a_crash_instead(site)
+    assert (incident.status, site.cause.fault, site.actions) == (
+        IncidentStatus.TAKEN_OVER,
+        FaultKind.CRASH,
+        [],
+    )
+
+
+def test_an_overloaded_host_does_not_replace_the_confirmed_cause():
+    site, _ = escalated_for_a_lock()
+    site.findings = {}
+    site.find(OVERLOAD)
+    site.run(30)
+    assert (site.cause.status, site.cause.fault) == (CauseStatus.CONFIRMED, FaultKind.LOCKED)
+
+
+def explained(site):
+    machine = IncidentStateMachine(site.harness.genesis, site.harness.rules, FLEET, VERIFIER)
+    explainer = Explainer(site.incidents[0].key, machine)
+    for entry in site.harness.log:
+        explainer.add(machine.apply(*entry), 0)
+    return explainer.steps
+
+
+def test_the_explanation_has_each_vote_with_its_reason():
+    site, _ = escalated_for_a_lock()
+    with_a_crash_instead(site)
+    steps = explained(site)
+    assert [it.is_revision for it in steps if isinstance(it, DiagnosisStep)] == [False, True]
+    (plan,) = (it for it in steps if isinstance(it, PlanStep))
+    assert len(plan.votes) >= 3
+    assert len({it.reason for it in plan.votes} - {""}) == len(plan.votes)
+
+
+def test_the_explanation_names_what_was_ruled_out_and_why():
+    site = Site()
+    site.fail_users()
+    site.find(LOCK, DB)
+    site.find(CONNECTIONS, DB)
+    site.run(20)
+    text = "\n".join(explanation_lines(explained(site), UTC))
+    assert "1. db locked (db.lock, db 4711): confirmed, 99 %, from a direct check" in text
+    assert (
+        "Ruled out: db used-up (db.connections, db 4711), because another finding leads to this one (db db.lock)"
+        in text
+    )
+    assert text.count("diagnoses") == 1

@@ -1,0 +1,63 @@
+"""Evidence names its source by id, and older ledgers still give the same source."""
+
+import msgspec
+import pytest
+
+from engine.consensus.state_machine.operation_sizes import format_of
+from engine.core.codec import decode, encode
+from engine.core.types import (
+    Citation,
+    CitationKind,
+    FaultKind,
+    Hypothesis,
+    HypothesisEvidence,
+    SignalId,
+    SignalKind,
+)
+from engine.diagnosis.citations import citation_of
+from engine.diagnosis.resource_kinds import known_evidence
+from engine.summary.builder import describe_hypothesis
+
+EVENTS = SignalId("db", SignalKind.EVENTS)
+CITED = HypothesisEvidence(
+    EVENTS, 9_000, "any wording at all", Citation(CitationKind.CHECK, "disk.full")
+)
+
+
+def test_the_wording_of_a_cited_check_does_not_change_the_cause():
+    cause = describe_hypothesis(Hypothesis("db", FaultKind.USED_UP, 840, (CITED,)), None)
+    assert (cause.told, cause.complaint) == ("disk-full", "")
+
+
+def test_evidence_without_a_citation_keeps_its_released_encoding():
+    released = encode({"signal": EVENTS, "weight_permille": 1, "template": ""})
+    assert encode(decode(released, HypothesisEvidence)) == released
+
+
+def test_an_older_ledger_gets_no_citation():
+    assert format_of(CITED) == 5
+    (stored,) = known_evidence([CITED], 4)
+    assert stored.cites is msgspec.UNSET
+    assert format_of(stored) < 5
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "expected"),
+    [
+        (SignalKind.LOGS, "No space left on device", Citation(CitationKind.LOG, "disk-full")),
+        (
+            SignalKind.LIVENESS,
+            "health check: HTTP status 503",
+            Citation(CitationKind.PROBE, "HTTP status 503"),
+        ),
+        (
+            SignalKind.EVENTS,
+            "ResourceQuota small is used up",
+            Citation(CitationKind.ORCHESTRATOR, "quota", "ResourceQuota small"),
+        ),
+        (SignalKind.EVENTS, "stopped", Citation(CitationKind.STOP)),
+        (SignalKind.EVENTS, "shop/web#3", None),
+    ],
+)
+def test_the_text_of_an_older_ledger_gives_the_citation(kind, text, expected):
+    assert citation_of(HypothesisEvidence(SignalId("db", kind), 1, text)) == expected

@@ -1,0 +1,252 @@
+"""The decision on a cause, as a pure function of hand-written evidence."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.changes.verdicts.blame import Standing, Suspicion
+from engine.changes.verdicts.rules import Judgement
+from engine.checks.registry import CHECKS
+from engine.core.types import (
+    ChangeKind,
+    FaultKind,
+    Finding,
+    Hypothesis,
+    HypothesisEvidence,
+    ObjectRef,
+    SignalId,
+    SignalKind,
+)
+from engine.diagnosis import timing
+from engine.diagnosis.decision import decide
+from engine.diagnosis.direct_causes import Outage
+from engine.diagnosis.hypotheses import hypotheses_of
+from engine.diagnosis.incident_evidence import (
+    Evidence,
+    OwnRanking,
+    ServiceEvidence,
+    SuspectEvidence,
+)
+from engine.diagnosis.model import WAIT_TEXTS, Mechanism, Strength, WaitReason
+from engine.diagnosis.revision import is_new_cause
+from engine.diagnosis.rules import RULES
+from engine.telemetry.check_results import TrackedFinding
+from tests.unit.agents.checked_site import DB, FLEET, PROXY, REDIS, WEB
+
+NOW = 1_000_000
+ONSET = NOW - 20_000
+DEAD = ServiceEvidence(is_down=True, was_down=True, is_dead=True, down_for_ms=10_000)
+
+
+def finding(check, service="", *, severity=2, onset_ms=ONSET, **more):
+    recorded = Finding(check, service, ObjectRef("thing", check), severity)
+    return TrackedFinding(
+        f"{check} {service}".encode(), recorded, CHECKS[check], (), onset_ms, NOW, **more
+    )
+
+
+def deployment(service=WEB, standing=Standing.BLAMED, **more):
+    return Suspicion(
+        service, (bytes(32),), (ChangeKind.RELEASE,), ONSET - 1, standing, Judgement(), **more
+    )
+
+
+def suspect(service, kind, permille=900, line=""):
+    cited = (HypothesisEvidence(SignalId(service, SignalKind.LOGS), 4_000, line),) if line else ()
+    return Hypothesis(service, kind, permille, cited)
+
+
+def evidence(*findings, opened_by=(), **fields):
+    base = Evidence(
+        now_ms=NOW,
+        manifest=FLEET,
+        outage=Outage(frozenset({PROXY}), ONSET, frozenset(opened_by)),
+        findings=findings,
+        current_findings=frozenset(it.digest for it in findings),
+        changeable=frozenset({PROXY, WEB, DB, REDIS}),
+    )
+    return replace(base, **fields)
+
+
+LOCK, CONNECTIONS = finding("database.blocked", DB), finding("datastore.connections", DB)
+OVERLOAD = finding("host.overloaded")
+FULL_WARNING = finding("disk.full", severity=1)
+FILLING = finding("disk.filling", cleanups=("rotated logs",))
+LOGS_FULL_DISK = {WEB: ServiceEvidence(logged_cause="disk-full")}
+SLOW = suspect(WEB, FaultKind.SLOW)
+THROWS = suspect(WEB, FaultKind.ERRORS, line="ModuleNotFoundError: No module named <str>")
+
+# For each rule: evidence to which it applies, and the cause of the candidate that it affects.
+CASES = {
+    "follows-process": (
+        evidence(finding("database.slow_queries", DB), services={DB: DEAD}),
+        "database.slow_queries",
+    ),
+    "follows-change": (
+        evidence(finding("memory.limit", WEB), deployments=(deployment(),)),
+        "memory.limit",
+    ),
+    "follows-finding": (evidence(CONNECTIONS, LOCK), "datastore.connections"),
+    "weaker-finding": (evidence(OVERLOAD, LOCK), "host.overloaded"),
+    "weaker-than-warning": (
+        evidence(OVERLOAD, FULL_WARNING, services=LOGS_FULL_DISK),
+        "host.overloaded",
+    ),
+    "weaker-than-threat": (
+        evidence(OVERLOAD, FILLING, opened_by=(OVERLOAD, FILLING)),
+        "host.overloaded",
+    ),
+    "own-fault": (
+        evidence(OVERLOAD, services={WEB: ServiceEvidence(internal_errors=2)}),
+        "host.overloaded",
+    ),
+    "may-be-effect": (
+        evidence(CONNECTIONS, finding("database.blocked", DB, severity=1)),
+        "datastore.connections",
+    ),
+    "competing-finding": (
+        evidence(LOCK, finding("redis.memory", REDIS, onset_ms=NOW)),
+        "database.blocked",
+    ),
+    "unsettled": (
+        evidence(finding("datastore.connections", DB, onset_ms=NOW - 1_000)),
+        "datastore.connections",
+    ),
+    "other-process": (evidence(LOCK, services={REDIS: DEAD}), "database.blocked"),
+    "other-problem": (evidence(OVERLOAD, FULL_WARNING), "host.overloaded"),
+    "blamed-change": (evidence(OVERLOAD, deployments=(deployment(),)), "host.overloaded"),
+    "earlier-cause": (evidence(OVERLOAD, last_agreed=THROWS), "host.overloaded"),
+    "confirmed-elsewhere": (evidence(LOCK, deployments=(deployment(),)), "bad-deploy"),
+    "machine-fault": (evidence(OVERLOAD, agreed=(SLOW,)), "slow"),
+    "underlying-problem": (evidence(services={WEB: DEAD, DB: DEAD}), "dead"),
+}
+
+
+@pytest.mark.parametrize("rule", RULES, ids=lambda it: it.id)
+def test_each_rule_decides_a_case_and_is_documented(rule):
+    given, cause = CASES[rule.id]
+    decision = decide(given)
+    assert (rule.id, cause) in [
+        (it.rule, it.candidate.cause) for it in (*decision.ruled_out, *decision.doubts)
+    ]
+    assert f"`{rule.id}`" in (Path(__file__).parents[3] / "docs/design/diagnosis.md").read_text()
+
+
+def test_a_single_finding_is_confirmed_and_leads_the_hypotheses():
+    decision = decide(evidence(LOCK, agreed=(SLOW,)))
+    assert decision.confirmed.finding == LOCK
+    assert (decision.ruled_out, decision.doubts) == ((), ())
+    first = hypotheses_of(decision)[0]
+    assert (first.service, first.kind, first.evidence[0].cites.id) == (
+        DB,
+        FaultKind.LOCKED,
+        "database.blocked",
+    )
+
+
+def test_the_order_of_the_findings_does_not_matter():
+    findings = (LOCK, CONNECTIONS, OVERLOAD, finding("redis.memory", REDIS))
+    assert decide(evidence(*findings)) == decide(evidence(*reversed(findings)))
+
+
+def test_a_diagnosis_that_the_ledger_already_has_is_not_scaled_twice():
+    given = evidence(CONNECTIONS, finding("database.blocked", DB, severity=1), agreed=(SLOW,))
+    once = hypotheses_of(decide(given))
+    assert [it.probability_permille for it in once] == [840, 144]
+    assert hypotheses_of(decide(replace(given, agreed=once))) == once
+
+
+def test_an_overload_is_confirmed_only_without_a_more_specific_cause():
+    assert decide(evidence(OVERLOAD, last_agreed=SLOW)).confirmed.cause == "host.overloaded"
+    assert decide(evidence(OVERLOAD, last_agreed=THROWS)).confirmed is None
+    blamed = decide(evidence(OVERLOAD, deployments=(deployment(),)))
+    assert [it.mechanism for it in blamed.causes] == [Mechanism.CHANGE, Mechanism.OVERLOAD]
+    assert blamed.causes[1].strength is Strength.SUSPECTED
+
+
+def test_a_dead_process_confirms_only_the_suspect_that_the_ledger_has():
+    dead = evidence(services={REDIS: DEAD})
+    assert decide(dead).confirmed is None
+    assert (
+        decide(replace(dead, last_agreed=suspect(REDIS, FaultKind.CRASH))).confirmed.service
+        == REDIS
+    )
+
+
+def test_a_requested_undo_survives_a_confirmed_cause_elsewhere():
+    requested = deployment(is_requested=True)
+    assert decide(evidence(LOCK, deployments=(requested,))).causes[0].deployment == requested
+
+
+def ranked(*hypotheses, watched_ms=0, due_ms=0, **facts):
+    suspects = {it.service: SuspectEvidence(**facts) for it in hypotheses}
+    own = OwnRanking(
+        hypotheses=hypotheses, suspects=suspects, watched_ms=watched_ms, probe_due_in_ms=due_ms
+    )
+    return evidence(ranking=own)
+
+
+@pytest.mark.parametrize(
+    ("given", "reason", "after_ms"),
+    [
+        (evidence(has_piling_queries=True), WaitReason.LOCK_FINDING, timing.LOCK_WAIT_MS),
+        (
+            evidence(deployments=(deployment(standing=Standing.SUSPECT),)),
+            WaitReason.CHANGE_VERDICT,
+            timing.MAX_HOLD_MS,
+        ),
+        (
+            evidence(services={WEB: ServiceEvidence(has_just_failed=True)}),
+            WaitReason.CHANGE_REPORT,
+            timing.REPORT_DELAY_MS,
+        ),
+        (ranked(suspect(WEB, FaultKind.CRASH, 600)), WaitReason.CERTAINTY, 3_000),
+        (
+            ranked(SLOW, awaited_checks=frozenset({FaultKind.LOCKED})),
+            WaitReason.CHECK,
+            timing.CHECK_WAIT_MS,
+        ),
+        (ranked(SLOW, has_fresh_metrics=False), WaitReason.METRICS, timing.METRICS_WAIT_MS),
+        (ranked(SLOW), WaitReason.LATE_EVIDENCE, timing.UNEXPLAINED_WAIT_MS),
+        (ranked(watched_ms=6_000, due_ms=900), WaitReason.PROBE, 900),
+    ],
+)
+def test_a_wait_has_a_reason_and_a_deadline(given, reason, after_ms):
+    wait = decide(replace(given, is_undiagnosed=True)).wait
+    assert (wait.reason, wait.deadline_ms) == (reason, NOW + after_ms)
+    assert WAIT_TEXTS[reason]
+
+
+def test_a_wait_ends_at_its_deadline():
+    pending = evidence(deployments=(deployment(standing=Standing.SUSPECT),), is_undiagnosed=True)
+    assert decide(replace(pending, open_for_ms=timing.MAX_HOLD_MS)).wait is None
+    assert decide(ranked(SLOW, watched_ms=timing.UNEXPLAINED_WAIT_MS)).wait is None
+
+
+def test_a_confirmed_cause_elsewhere_ends_the_wait_for_a_verdict():
+    pending = evidence(
+        LOCK, deployments=(deployment(standing=Standing.SUSPECT),), is_undiagnosed=True
+    )
+    assert decide(pending).wait is None
+
+
+@pytest.mark.parametrize(
+    ("given", "earlier", "is_new"),
+    [
+        (evidence(LOCK), [SLOW], True),
+        (evidence(LOCK), [hypotheses_of(decide(evidence(LOCK)))[0], SLOW], False),
+        (evidence(OVERLOAD), [SLOW], False),
+        (evidence(deployments=(deployment(),)), [THROWS], True),
+        (ranked(suspect(WEB, FaultKind.CRASH), watched_ms=60_000), [SLOW], True),
+        (ranked(suspect(WEB, FaultKind.CRASH, 700), watched_ms=60_000), [SLOW], False),
+        (ranked(suspect(DB, FaultKind.SLOW), watched_ms=60_000), [THROWS], False),
+        (
+            ranked(suspect(WEB, FaultKind.CRASH), watched_ms=60_000),
+            hypotheses_of(decide(evidence(deployments=(deployment(),)))),
+            False,
+        ),
+    ],
+)
+def test_only_a_well_founded_new_cause_revises_a_diagnosis(given, earlier, is_new):
+    assert is_new_cause(decide(given), earlier) is is_new

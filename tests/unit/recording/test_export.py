@@ -1,0 +1,91 @@
+"""``incident export-recording`` and ``lab replay``, on a stored ledger with a journal."""
+
+import lzma
+import shutil
+from pathlib import Path
+
+import pytest
+
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.incidents.replay import read_stamped
+from engine.recording import journal
+from engine.recording.file import read_recording
+from engine.telemetry.records import LogRecord
+from main import main
+
+STORED = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments"
+LINE = "login of ann@example.com from 93.184.216.34 via 10.0.0.7 failed: password=Hunter2-Hunter2"
+
+
+@pytest.fixture
+def instance(tmp_path):
+    paths = DataPaths(tmp_path / "data")
+    paths.engine_ledger.parent.mkdir(parents=True)
+    shutil.copy(STORED / "ledger.sqlite", paths.engine_ledger)
+    for name in ("policy.toml", "fleet.toml"):
+        shutil.copy(STORED / name, tmp_path / "data")
+    return paths
+
+
+@pytest.fixture
+def journaled(instance, monkeypatch):
+    monkeypatch.setattr(journal, "free_bytes", lambda _: 1 << 40)
+    genesis, entries = read_stamped(instance.engine_ledger)
+    home = instance.agent(genesis.agents[0].id)
+    home.mkdir(parents=True)
+    inputs = journal.InputJournal(home / journal.DIRECTORY, "all")
+    for at_ms in range(entries[0][2], entries[-1][2] + 20_000, 1_000):
+        inputs.add(
+            at_ms, LogRecord(at_ms / 1_000, "payments", "error", LINE, stack="at secret.py:1")
+        )
+        inputs.flush(at_ms, [])
+    return instance
+
+
+def export(paths, out):
+    return main(
+        ["incident", "export-recording", "--data-dir", str(paths.private), "--out", str(out)]
+    )
+
+
+def test_an_export_is_private_redacted_and_can_be_replayed(journaled, tmp_path, capsys):
+    out = tmp_path / "incident.json.xz"
+    assert export(journaled, out) == 0
+    text = lzma.decompress(out.read_bytes()).decode()
+    assert not [it for it in ("ann@", "93.184.216.34", "Hunter2", "secret.py") if it in text]
+    assert "from 198.18.0.1 via 10.0.0.7" in text
+    assert out.stat().st_mode & 0o077 == 0
+    assert "as 1 of 5 agents saw it" in capsys.readouterr().out
+    assert main(["lab", "replay", str(out)]) == 0
+    assert "recorded run: incident at 90 s, cause payments crash" in capsys.readouterr().out
+
+
+def test_an_incident_without_stored_telemetry_is_refused(instance, tmp_path, capsys):
+    assert export(instance, tmp_path / "incident.json.xz") == 1
+    assert "has stored the telemetry" in capsys.readouterr().err
+    assert not (tmp_path / "incident.json.xz").exists()
+
+
+def test_an_unpacked_recording_reads_like_the_packed_one(journaled, tmp_path):
+    export(journaled, packed := tmp_path / "incident.json.xz")
+    (unpacked := tmp_path / "incident.json").write_bytes(lzma.decompress(packed.read_bytes()))
+    assert read_recording(unpacked) == read_recording(packed)
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        (b"", "not a complete recording"),
+        (b"plain text", "not a complete recording"),
+        (
+            lzma.compress(b'{"recording_format": 1, "release": "1"}')[:-30],
+            "not a complete recording",
+        ),
+        (lzma.compress(b'{"recording_format": 2}'), "use a newer release"),
+    ],
+)
+def test_a_bad_file_gets_one_clear_error(tmp_path, content, message):
+    (path := tmp_path / "bad.json.xz").write_bytes(content)
+    with pytest.raises(Malformed, match=message):
+        read_recording(path)
