@@ -31,7 +31,7 @@ from engine.agents.detect.sources import cited_by, sources_of
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.reports import DiagnosisReporter
 from engine.agents.fixes import planning as guarded
-from engine.agents.fixes.past_attempts import (
+from engine.agents.past_attempts import (
     load_shedding_ms,
     recovered_before_action,
 )

@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
-from engine._compat.text_citations import citation_in_text
 from engine.consensus.cluster.findings import (
     FINDING_EXPLANATIONS,
     OrchestratorFinding,
     OrchestratorFindingKind,
 )
 from engine.core.types import Citation, CitationKind, HypothesisEvidence, SignalKind
+from engine.diagnosis.text_citations import citation_in_text
 from engine.diagnosis.timing import RECENT_ERRORS_MS
 from engine.symptoms.check_causes import own_failure
 from engine.telemetry.known_causes import cause_in

@@ -8,9 +8,11 @@ from collections.abc import Sequence
 from engine.changes.verdicts.blame import Standing, blamed_changes
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import Hypothesis
+from engine.diagnosis.direct_causes import may_be_effect
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.mechanisms import candidate_of
 from engine.diagnosis.model import Candidate, Decision, Mechanism, Strength
+from engine.diagnosis.timing import AFTERMATH_MS, REVISION_SETTLE_MS
 
 SURE_PERMILLE = 800
 """The probability that an inferred cause needs for a revision."""
@@ -54,6 +56,12 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
         first.hypothesis
     )
     return is_sure and not (earlier and _still_holds(earlier[-1], first, decision))
+
+
+def settle_ms(decision: Decision) -> int:
+    """Return how long the first cause of ``decision`` must lead before it revises a diagnosis."""
+    finding = decision.causes[0].finding
+    return AFTERMATH_MS if finding is not None and may_be_effect(finding) else REVISION_SETTLE_MS
 
 
 def _still_holds(previous: Hypothesis, first: Candidate, decision: Decision) -> bool:

@@ -64,3 +64,5 @@ REVISION_INTERVAL_MS = 2_000
 """How often the services of an escalated incident are ranked again."""
 REVISION_SETTLE_MS = 5_000
 """How long a new cause must lead before it replaces the diagnosis of an escalated incident."""
+AFTERMATH_MS = 30_000
+"""The same for a finding that can be an effect, because effects outlast the cause that has just ended."""

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
-from engine.agents.fixes.past_attempts import restarted_services
+from engine.agents.past_attempts import restarted_services
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.state_machine import (
     IncidentLifecycleState,

@@ -13,8 +13,7 @@ from engine.diagnosis.incident_evidence import OwnRanking
 from engine.diagnosis.model import Decision, Wait
 from engine.diagnosis.records import candidate_records, wait_record
 from engine.diagnosis.resource_kinds import known_hypotheses
-from engine.diagnosis.revision import CauseKey, is_new_cause, leading_key
-from engine.diagnosis.timing import REVISION_SETTLE_MS
+from engine.diagnosis.revision import CauseKey, is_new_cause, leading_key, settle_ms
 
 
 class DiagnosisReporter:
@@ -64,7 +63,7 @@ class DiagnosisReporter:
             key, known = leading_key(decision), self._new_causes.get(incident.key)
             since_ms = known[1] if known is not None and known[0] == key else now.monotonic_ms
             self._new_causes[incident.key] = key, since_ms
-            if now.monotonic_ms - since_ms < REVISION_SETTLE_MS or not self._is_unreported(
+            if now.monotonic_ms - since_ms < settle_ms(decision) or not self._is_unreported(
                 incident, decision
             ):
                 return

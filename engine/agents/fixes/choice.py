@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from engine.agents.fixes import planning
 from engine.agents.fixes.escalation import needs_escalation
-from engine.agents.fixes.past_attempts import exhausted_actions, rejected_actions
 from engine.agents.fixes.plan_limits import is_futile, is_restart_premature
 from engine.agents.fixes.processes import PROCESS_REMEDIES, actionable
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.fixes.selection import first_plan
+from engine.agents.past_attempts import exhausted_actions, rejected_actions
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import Hypothesis, RemediationPlan

@@ -5,11 +5,11 @@ A guarded action removes a cause that a reading shows, so it is tried before any
 
 from engine.agents.fixes import workers
 from engine.agents.fixes.commands import trigger_wait_ms
-from engine.agents.fixes.past_attempts import rejected_actions, was_tried
 from engine.agents.fixes.registry import REMEDIES
 from engine.agents.fixes.remedy import IncidentView, Remedy, is_on_hold
 from engine.agents.fixes.selection import first_plan
 from engine.agents.judgement import PlanJudgement, vote_by_readings
+from engine.agents.past_attempts import rejected_actions, was_tried
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import Attempt

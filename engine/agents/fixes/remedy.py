@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
-from engine.agents.fixes.past_attempts import restarted_services, was_tried
+from engine.agents.past_attempts import restarted_services, was_tried
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.core.types import AssessmentVerdict, Hypothesis, RemediationPlan, Repair
 from engine.diagnosis.collection import collect_evidence, collect_ranking

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from engine.agents.fixes.past_attempts import exhausted_actions
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.agents.fixes.selection import first_plan
+from engine.agents.past_attempts import exhausted_actions
 from engine.checks.datastores.queues import BUSY_CONSUMER, stalled_worker
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (

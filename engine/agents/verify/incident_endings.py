@@ -13,7 +13,7 @@ import msgspec
 from engine.agents.detect import detection
 from engine.agents.detect.sources import unrecovered_sources
 from engine.agents.diagnose.incident_findings import IncidentFindings
-from engine.agents.fixes.past_attempts import has_removed_cause
+from engine.agents.past_attempts import has_removed_cause
 from engine.agents.verify.recovery_evidence import RecoveryEvidence
 from engine.agents.verify.verification import is_over
 from engine.consensus.cluster.finding_refs import finding_digest

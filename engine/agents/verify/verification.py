@@ -4,7 +4,7 @@
 to one of several open incidents.
 """
 
-from engine.agents.fixes.past_attempts import (
+from engine.agents.past_attempts import (
     did_not_hold,
     is_shedding_load,
     load_shedding_ms,

@@ -3,7 +3,7 @@
 A user who is waiting for a plan needs to see both its progress and what is holding it up.
 """
 
-from engine.agents.fixes.past_attempts import rejected_actions
+from engine.agents.past_attempts import rejected_actions
 from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState

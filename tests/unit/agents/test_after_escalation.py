@@ -4,7 +4,7 @@ from datetime import UTC
 
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
-from engine.consensus.state_machine.cause_status import CauseStatus
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.core.types import (
     AttemptApproved,
     FaultKind,
@@ -83,11 +83,23 @@ def test_after_a_takeover_a_new_cause_is_shown_but_gets_no_plan():
 
 
 def test_an_overloaded_host_does_not_replace_the_confirmed_cause():
-    site, _ = escalated_for_a_lock()
+    site, incident = escalated_for_a_lock()
     site.findings = {}
     site.find(OVERLOAD)
+    site.run(50)
+    cause = incident_cause(site.council, incident)
+    assert (cause.status, cause.fault) == (CauseStatus.CONFIRMED, FaultKind.LOCKED)
+
+
+def test_an_effect_becomes_the_new_cause_only_if_it_outlasts_the_aftermath():
+    site, _ = escalated_for_a_lock()
+    site.find(CONNECTIONS, DB)
+    site.run(10)
+    del site.findings[LOCK.id]
+    site.run(20)
+    assert site.cause.fault is FaultKind.LOCKED
     site.run(30)
-    assert (site.cause.status, site.cause.fault) == (CauseStatus.CONFIRMED, FaultKind.LOCKED)
+    assert site.cause.fault is FaultKind.USED_UP
 
 
 def explained(site):

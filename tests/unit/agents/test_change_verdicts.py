@@ -480,7 +480,7 @@ def test_a_request_reverts_a_change_whose_incident_is_escalated(respond, service
     site.traffic.respond = works
     site.run(180)
     assert [it.change for it in site.reverted] == [change.id]
-    assert [bool(it.closed_at) for it in site.incidents] == [True, True]
+    assert [bool(it.closed_at) for it in site.incidents] == [True]
 
 
 def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
@@ -492,13 +492,16 @@ def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
     (incident,) = site.incidents
     site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(5)
-    for _ in range(4):  # Each rejection ends one of the four attempts.
-        plan = plan_digest(incident.attempt.live.plan)
-        rejection = PlanRejected(site.harness.command(), incident.key, incident.version, plan)
-        site.harness.say(OPERATOR, rejection)
-        site.run(10)
+    plan = plan_digest(incident.attempt.live.plan)
+    site.harness.say(
+        OPERATOR, PlanRejected(site.harness.command(), incident.key, incident.version, plan)
+    )
     site.run(60)
     assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+
+    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.run(10)
+    assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
 
 
 def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:

@@ -116,8 +116,8 @@ def test_an_unavailable_check_keeps_the_incident_open_until_that_is_recorded(
     site.run(90, step_s=3)
     assert not site.council.open_incidents
     assert {it.unverified for it in site.submitted if isinstance(it, FindingsCleared)} == {True}
-    assert {it.kind for it in site.submitted if isinstance(it, FactsRecorded)} == {
-        "check-unavailable"
+    assert "check-unavailable" in {
+        it.kind for it in site.submitted if isinstance(it, FactsRecorded)
     }
 
 

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.past_attempts import did_not_hold, exhausted_actions
+from engine.agents.past_attempts import did_not_hold, exhausted_actions
 from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.past_attempts import recovered_before_action
+from engine.agents.past_attempts import recovered_before_action
 from engine.agents.verify.shifted_baselines import is_slowness_learned
 from engine.agents.vote.assessment import assess_plan
 from engine.analysis.detection.live_detector import LiveDetector

@@ -4,7 +4,8 @@ import msgspec
 import pytest
 
 from engine.consensus.state_machine.operation_sizes import format_of
-from engine.core.codec import decode, encode
+from engine.core.codec import encode
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import (
     Citation,
     CitationKind,
@@ -30,8 +31,8 @@ def test_the_wording_of_a_cited_check_does_not_change_the_cause():
 
 
 def test_evidence_without_a_citation_keeps_its_released_encoding():
-    released = encode({"signal": EVENTS, "weight_permille": 1, "template": ""})
-    assert encode(decode(released, HypothesisEvidence)) == released
+    stored = msgspec.msgpack.decode(encode(HypothesisEvidence(EVENTS, 1, "text")))
+    assert list(stored) == ["signal", "weight_permille", "template"]
 
 
 def test_an_older_ledger_gets_no_citation():
@@ -55,7 +56,7 @@ def test_an_older_ledger_gets_no_citation():
             "ResourceQuota small is used up",
             Citation(CitationKind.ORCHESTRATOR, "quota", "ResourceQuota small"),
         ),
-        (SignalKind.EVENTS, "stopped", Citation(CitationKind.STOP)),
+        (SignalKind.EVENTS, ProcessLifecycleState.STOPPED.value, Citation(CitationKind.STOP)),
         (SignalKind.EVENTS, "shop/web#3", None),
     ],
 )

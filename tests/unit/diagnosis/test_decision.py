@@ -114,7 +114,10 @@ CASES = {
         "datastore.connections",
     ),
     "other-process": (evidence(LOCK, services={REDIS: DEAD}), "database.blocked"),
-    "other-problem": (evidence(OVERLOAD, FULL_WARNING), "host.overloaded"),
+    "other-problem": (
+        evidence(OVERLOAD, finding("redis.memory", "elsewhere", severity=1)),
+        "host.overloaded",
+    ),
     "blamed-change": (evidence(OVERLOAD, deployments=(deployment(),)), "host.overloaded"),
     "earlier-cause": (evidence(OVERLOAD, last_agreed=THROWS), "host.overloaded"),
     "confirmed-elsewhere": (evidence(LOCK, deployments=(deployment(),)), "bad-deploy"),

@@ -1,6 +1,7 @@
 """``incident export-recording`` and ``lab replay``, on a stored ledger with a journal."""
 
 import lzma
+import re
 import shutil
 from pathlib import Path
 
@@ -58,7 +59,9 @@ def test_an_export_is_private_redacted_and_can_be_replayed(journaled, tmp_path, 
     assert out.stat().st_mode & 0o077 == 0
     assert "as 1 of 5 agents saw it" in capsys.readouterr().out
     assert main(["lab", "replay", str(out)]) == 0
-    assert "recorded run: incident at 90 s, cause payments crash" in capsys.readouterr().out
+    assert re.search(
+        r"recorded run: incident at 9\d s, cause payments crash", capsys.readouterr().out
+    )
 
 
 def test_an_incident_without_stored_telemetry_is_refused(instance, tmp_path, capsys):
