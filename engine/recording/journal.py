@@ -67,7 +67,11 @@ class InputJournal:
         if self._pending_bytes >= MAX_BLOCK_BYTES:
             self._dropped += 1
             return
-        stored = StoredInput.of(at_ms, received)
+        try:
+            stored = StoredInput.of(at_ms, received)
+        except (UnicodeEncodeError, OverflowError):  # The agent still gets the input.
+            self._dropped += 1
+            return
         self._pending.append(stored)
         self._pending_bytes += len(stored.value) + _INPUT_OVERHEAD_BYTES
 

@@ -12,13 +12,17 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.recording.file import IncidentRecording, RecordedInput
+from engine.remediation.resources.bindings import Binding
 from engine.telemetry.redaction import redact
 
 REMOVED = "<removed>"
-_FREE_TEXT = frozenset({"text", "person", "author", "title", "stack", "diff"})
+_FREE_TEXT = frozenset({"text", "person", "author", "title", "why", "stack", "diff"})
 """The fields that hold what a person wrote, a person's name, or the contents of a file."""
+_COMMANDS = frozenset({"status", "restart", "roll_back", "read", "turn"})
+"""The fields of a binding that hold a user's command."""
+_PLACEHOLDER = re.compile(r"\{(?:release|value)\}")
 _ADDRESS = re.compile(
-    r"(?<![\w.:])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|[23][0-9a-f]{3}:[0-9a-f:]{2,})",
+    r"(?<![\w.])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|(?<![0-9a-f]:)[23][0-9a-f]{3}:[0-9a-f:]{2,})",
     re.IGNORECASE,
 )
 _FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
@@ -46,7 +50,18 @@ def redacted(recording: IncidentRecording) -> IncidentRecording:
             return "" if field in ("stack", "diff") else REMOVED
         return _ADDRESS.sub(placeholder, redact(text))
 
-    return with_edited_texts(recording, edit)
+    bindings = _without_arguments(msgspec.to_builtins(recording.resources))
+    resources = msgspec.convert(bindings, dict[str, Binding])
+    return with_edited_texts(replace(recording, resources=resources), edit)
+
+
+def _without_arguments(value: object, field: str = "") -> object:
+    """Reduce each command to its program and its placeholders, because any argument can be a secret."""
+    if isinstance(value, dict):
+        return {key: _without_arguments(it, key) for key, it in value.items()}
+    if field in _COMMANDS and isinstance(value, list | tuple):
+        return [*value[:1], *_PLACEHOLDER.findall(" ".join(value[1:]))]
+    return value
 
 
 def with_edited_texts(recording: IncidentRecording, edit: FieldEditor) -> IncidentRecording:

@@ -34,6 +34,7 @@ ORDERING_MS = 50
 BASELINE_STEP_MS = 5_000
 """The planners' interval before the start, when nothing is decided."""
 NOTIFY_EVERY_MS = 1_000
+MAX_ENTRIES = 5_000_000
 MAX_PERIOD_MS = 4 * 3_600_000
 
 
@@ -56,6 +57,11 @@ def replay(recording: IncidentRecording, jitter_ms: int = 0, seed: int = 0) -> O
         raise Malformed(
             f"a recording must end within {MAX_PERIOD_MS // 3_600_000} h of its first input"
         )
+    numbers = [0, *(it.number for it in recording.ledger)]
+    if recording.start_ms > recording.end_ms + MAX_PERIOD_MS or numbers != sorted(set(numbers)):
+        raise Malformed("the recording is damaged: its times or its entries are out of order")
+    if numbers[-1] > MAX_ENTRIES:
+        raise Malformed(f"a replay takes a ledger of at most {MAX_ENTRIES} entries")
     with tempfile.TemporaryDirectory(prefix="replay-") as scratch:
         ledger = VirtualLedger(recording)
         with closing(VirtualEngine(ledger, recording, Path(scratch))) as engine:

@@ -82,8 +82,8 @@ def regressions(accepted: ReplayScore, found: ReplayScore) -> Iterator[str]:
         yield "a false alarm"
     if found.is_plan_harmful and not accepted.is_plan_harmful:
         yield f"the plan “{found.first_plan}” acts on a healthy service"
-    elif accepted.first_plan not in ("", found.first_plan) and not accepted.is_plan_harmful:
-        yield f"the first plan changed from “{accepted.first_plan}” to “{found.first_plan or 'none'}”"
+    elif accepted.first_plan != found.first_plan and not accepted.is_plan_harmful:
+        yield f"the first plan changed from “{accepted.first_plan or 'none'}” to “{found.first_plan or 'none'}”"
     for name in () if accepted.false_alarm else ("opened_s", "diagnosed_s", "planned_s"):
         before, after = getattr(accepted, name), getattr(found, name)
         is_wanted = name == "opened_s" or accepted.right_cause

@@ -6,13 +6,17 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.replay import read_stamped
 from engine.recording import journal
 from engine.recording.file import read_recording
+from engine.recording.redaction import redacted
+from engine.remediation.resources.bindings import CommandBinding
 from engine.telemetry.records import LogRecord
+from lab.replay.player import replay
 from main import main
 
 STORED = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments"
@@ -92,3 +96,32 @@ def test_a_bad_file_gets_one_clear_error(tmp_path, content, message):
     (path := tmp_path / "bad.json.xz").write_bytes(content)
     with pytest.raises(Malformed, match=message):
         read_recording(path)
+
+
+@pytest.fixture
+def exported(journaled, tmp_path):
+    assert export(journaled, tmp_path / "incident.json.xz") == 0
+    return read_recording(tmp_path / "incident.json.xz")
+
+
+def test_the_arguments_of_commands_and_mapped_addresses_are_removed(exported):
+    binding = CommandBinding(
+        status=("/bin/redis-cli", "-a", "S3cretPw99"),
+        restart=("/bin/restart", "::ffff:8.8.8.8"),
+        roll_back=("/bin/deploy", "--token", "abc", "--to={release}"),
+    )
+    found = redacted(replace(exported, resources={"payments": binding}, release="::ffff:8.8.8.8"))
+    assert found.resources["payments"] == replace(
+        binding,
+        status=("/bin/redis-cli",),
+        restart=("/bin/restart",),
+        roll_back=("/bin/deploy", "{release}"),
+    )
+    assert found.release.startswith("::ffff:198.18.")
+
+
+def test_a_replay_refuses_an_edited_time_or_entry_number(exported):
+    endless = (*exported.ledger, replace(exported.ledger[-1], number=10**12))
+    for changes in ({"start_ms": exported.start_ms * 10}, {"ledger": endless}):
+        with pytest.raises(Malformed):
+            replay(replace(exported, **changes))
