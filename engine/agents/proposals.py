@@ -23,7 +23,7 @@ from engine.consensus.state_machine import (
     ProposalState,
 )
 from engine.consensus.state_machine.authority import role_of
-from engine.consensus.state_machine.revisions import awaits_revised_plan, is_requested_undo
+from engine.consensus.state_machine.revisions import awaits_revised_plan
 from engine.core.types import (
     MAX_TEXT,
     AgentId,
@@ -106,7 +106,11 @@ class ProposalHandler:
     def choose(self, incident: IncidentLifecycleState, now: Now) -> FixChoice:
         """Return this agent's next step for an incident that has no plan, and otherwise an empty choice."""
         is_planning = incident.status in (IncidentStatus.OPEN, IncidentStatus.DIAGNOSED)
-        if not is_planning and not awaits_revised_plan(self._machine, incident):
+        deployment = self._diagnoser.decision_of(incident).deployment
+        has_own_incident = deployment is not None and deployment.is_requested
+        if not is_planning and (
+            has_own_incident or not awaits_revised_plan(self._machine, incident)
+        ):
             return FixChoice()
         return choose_fix(self._view(incident, now), self._stopwatch, now)
 
@@ -116,10 +120,6 @@ class ProposalHandler:
         """Yield the ``chosen`` plan, if there is one and it is this agent's turn."""
         if chosen is None or not self.is_my_turn(
             incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE
-        ):
-            return
-        if incident.status is IncidentStatus.TAKEN_OVER and not is_requested_undo(
-            self._machine, chosen
         ):
             return
         ahead = self._peers_ahead(incident.attempt.number)

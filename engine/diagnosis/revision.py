@@ -42,10 +42,10 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
 
     ``earlier`` holds the top suspect of each of those diagnoses, oldest first.
     """
-    is_verdict_due = (
-        decision.deployment is not None and decision.deployment.standing is Standing.SUSPECT
-    )
-    if decision.wait is not None or not decision.causes or is_verdict_due:
+    deployment = decision.deployment
+    if deployment and (deployment.standing is Standing.SUSPECT or deployment.is_requested):
+        return False  # The verdict is still due, or the undo has an incident of its own.
+    if decision.wait is not None or not decision.causes:
         return False
     first, key = decision.causes[0], leading_key(decision)
     if key in [*map(cause_key, earlier)] or first.mechanism is Mechanism.OVERLOAD:

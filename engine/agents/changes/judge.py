@@ -10,7 +10,6 @@ from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
 from engine.changes.verdicts.ids import Reason
 from engine.changes.verdicts.rules import UNDECIDED_AFTER_MS, judge_leak
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
-from engine.consensus.state_machine.revisions import may_revise
 from engine.consensus.state_machine.service_changes import needs_report
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES, AgreedChange
 from engine.core.types import (
@@ -281,9 +280,8 @@ class ChangeJudge:
             service in scope_of(it, self._machine.manifest).shows_at
             for it in self._machine.open_incidents
             if it.status is not IncidentStatus.CLAIMED
-            and (
-                it.status not in OPERATOR_OWNED_STATUSES
-                or (may_revise(self._machine, it) if is_requested else not is_about_findings(it))
+            and not (
+                it.status in OPERATOR_OWNED_STATUSES and (is_requested or is_about_findings(it))
             )
         )
 

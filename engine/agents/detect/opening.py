@@ -34,6 +34,7 @@ from engine.core.types import (
 )
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
+from engine.symptoms.change_suspects import requested_undo_signals
 from engine.symptoms.suppression import awaits_status
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -106,8 +107,10 @@ class IncidentOpener:
         ]
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         taken = self._taken(waiting)
-        subject = detection.incident_subject(anomalies, manifest, taken) or self._foretold(
-            now, self.attributor.scopes
+        subject = (
+            detection.incident_subject(anomalies, manifest, taken)
+            or self._subject_for_undo(anomalies, taken)
+            or self._foretold(now, self.attributor.scopes)
         )
         if subject is not None:
             subject = self._valid_subject(subject, taken)
@@ -131,6 +134,23 @@ class IncidentOpener:
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+
+    def _subject_for_undo(self, anomalies: Sequence[Anomaly], taken: Collection[str]) -> str | None:
+        """Return a subject for a requested undo whose service already has an incident, or None.
+
+        The ledger allows one open incident for each subject, so the SLO or a caller stands in.
+        """
+        manifest, requested = self._council.manifest, requested_undo_signals(self._window)
+        candidates = (
+            subject
+            for it in anomalies
+            if it.signal in requested
+            for subject in (
+                manifest.objective.subject,
+                *sorted(manifest.callers_of(it.signal.service)),
+            )
+        )
+        return next((it for it in candidates if it not in taken), None)
 
     def _may_be_restart(self, anomalies: Collection[Anomaly], now: Now) -> bool:
         """Check whether a restart that the orchestrator has not reported yet may explain ``anomalies``."""

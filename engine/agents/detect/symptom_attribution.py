@@ -16,6 +16,7 @@ from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import (
     IncidentScope,
@@ -25,7 +26,7 @@ from engine.diagnosis.scope import (
     joined_subjects,
     scope_of,
 )
-from engine.symptoms.change_suspects import sharing_suspected_release
+from engine.symptoms.change_suspects import requested_undo_signals, sharing_suspected_release
 from engine.symptoms.finding_anomalies import VISITORS
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
@@ -116,6 +117,9 @@ class SymptomAttributor:
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
+            if incident.status in OPERATOR_OWNED_STATUSES:
+                # No step of this incident times out, so the undo needs an incident of its own.
+                explained -= requested_undo_signals(self._window)
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:

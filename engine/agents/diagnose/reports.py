@@ -4,9 +4,7 @@ from collections.abc import Callable, Collection, Iterator
 
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
-from engine.changes.verdicts.blame import blamed_changes
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.revisions import awaits_revised_plan
 from engine.core.types import FactsRecorded, Hypothesis, IncidentDiagnosed, IncidentKey, Operation
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.incident_evidence import OwnRanking
@@ -56,17 +54,15 @@ class DiagnosisReporter:
         )
         if ranking is None or not self._diagnoser.is_revising(incident):
             return
-        if not self._has_unanswered_request(incident, decision):
-            if not (is_new_cause(decision, _top_suspects(incident)) and is_failing()):
-                self._new_causes.pop(incident.key, None)
-                return
-            key, known = leading_key(decision), self._new_causes.get(incident.key)
-            since_ms = known[1] if known is not None and known[0] == key else now.monotonic_ms
-            self._new_causes[incident.key] = key, since_ms
-            if now.monotonic_ms - since_ms < settle_ms(decision) or not self._is_unreported(
-                incident, decision
-            ):
-                return
+        if not (is_new_cause(decision, _top_suspects(incident)) and is_failing()):
+            self._new_causes.pop(incident.key, None)
+            return
+        key, known = leading_key(decision), self._new_causes.get(incident.key)
+        since_ms = known[1] if known is not None and known[0] == key else now.monotonic_ms
+        self._new_causes[incident.key] = key, since_ms
+        is_settled = now.monotonic_ms - since_ms >= settle_ms(decision)
+        if not (is_settled and self._is_unreported(incident, decision)):
+            return
         yield from self._report(incident, incident.attempt.number + 1, decision, ranking, now)
 
     def report_wait(
@@ -83,14 +79,6 @@ class DiagnosisReporter:
         return self._machine.law.catalogue.allows(FactsRecorded) and self._machine.keeps(
             "follow_ups"
         )
-
-    def _has_unanswered_request(self, incident: IncidentLifecycleState, decision: Decision) -> bool:
-        """Check for a request to undo a change that the current attempt is not about to plan."""
-        deployment = decision.deployment
-        if deployment is None or not deployment.is_requested:
-            return False
-        cited = [it for top in _top_suspects(incident)[-1:] for it in blamed_changes(top)]
-        return not (deployment.changes[0] in cited and awaits_revised_plan(self._machine, incident))
 
     def _is_unreported(self, incident: IncidentLifecycleState, decision: Decision) -> bool:
         """Check that a machine's fault, which no hypothesis can state, is revised for only once."""

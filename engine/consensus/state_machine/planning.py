@@ -8,7 +8,6 @@ from engine.consensus.state_machine import authority
 from engine.consensus.state_machine.closing import begin_attempt, next_attempt
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.revisions import (
-    admit_revised_plan,
     awaits_revised_plan,
     begin_revision,
     may_revise,
@@ -87,7 +86,7 @@ def apply_proposal(docket: MachineState, operation: PlanProposed) -> None:
     require_consistent_reverts(docket, plan)
     require_not_repeated(docket, incident, plan)
     if is_revised:
-        admit_revised_plan(docket, incident, plan)
+        docket.follow_ups[incident.key].revised[attempt.number] = incident.status
     digest = proposal_digest(docket.author, operation)
     attempt.proposals[digest] = ProposalState(digest, docket.author, attempt.number, plan)
     incident.move(IncidentStatus.PROPOSED)

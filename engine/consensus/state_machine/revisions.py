@@ -7,7 +7,6 @@ already be at work, and the incident returns to the operators if that plan fails
 
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
-from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import (
     OPERATOR_OWNED_STATUSES,
     Attempt,
@@ -15,7 +14,7 @@ from engine.consensus.state_machine.state import (
     IncidentLifecycleState,
     IncidentStatus,
 )
-from engine.core.types import IncidentDiagnosed, IncidentStep, RemediationPlan, RevertChange
+from engine.core.types import IncidentDiagnosed, IncidentStep
 
 TAKEOVER_STEPS = (IncidentStep.DIAGNOSE, IncidentStep.PROPOSE)
 MAX_REVISIONS = 8
@@ -36,6 +35,9 @@ def begin_revision(
     state: MachineState, incident: IncidentLifecycleState, operation: IncidentDiagnosed
 ) -> None:
     """Add the attempt that holds a revised diagnosis. The roles that had timed out stay replaceable."""
+    if any(it.service in state.planned for it in operation.hypotheses[:1]):
+        # The incident would count as planned work, which pages nobody.
+        raise OperationIgnored("the revision suspects a service that is in a maintenance window")
     is_taken_over = incident.status is IncidentStatus.TAKEN_OVER
     status = IncidentStatus.TAKEN_OVER if is_taken_over else IncidentStatus.HANDED_OVER
     elapsed = {
@@ -60,28 +62,11 @@ def begin_revision(
 
 
 def awaits_revised_plan(state: MachineState, incident: IncidentLifecycleState) -> bool:
-    """Check whether ``incident`` is with the operators, and its revised diagnosis has had no plan."""
+    """Check whether ``incident`` is escalated but not taken over, and its revision has had no plan."""
     attempt = incident.attempt
     return (
         attempt.number in state.follow_up_of(incident.key).revised
-        and incident.status in OPERATOR_OWNED_STATUSES
+        and incident.status is IncidentStatus.HANDED_OVER
         and not attempt.proposals
         and IncidentStep.PLAN not in attempt.elapsed
     )
-
-
-def admit_revised_plan(
-    state: MachineState, incident: IncidentLifecycleState, plan: RemediationPlan
-) -> None:
-    """Note the status to return to after ``plan``. After a takeover, allow only a requested undo."""
-    if incident.status is IncidentStatus.TAKEN_OVER and not is_requested_undo(state, plan):
-        raise OperationIgnored("an operator has taken over the incident")
-    state.follow_ups[incident.key].revised[incident.attempt.number] = incident.status
-
-
-def is_requested_undo(state: MachineState, plan: RemediationPlan) -> bool:
-    """Check whether ``plan`` only undoes changes, beginning with one whose undo an operator requested."""
-    first = plan.actions[0] if plan.actions else None
-    change = find_change(state, first.change) if isinstance(first, RevertChange) else None
-    is_requested = change is not None and bool(change.revert_requested_at)
-    return is_requested and all(isinstance(it, RevertChange) for it in plan.actions)

@@ -2,20 +2,24 @@
 
 from datetime import UTC
 
+from msgspec.structs import replace
+
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.core.types import (
     AttemptApproved,
     FaultKind,
+    Hypothesis,
     IncidentTakenOver,
+    MaintenanceStarted,
     RestartService,
 )
 from engine.incidents.explanation import DiagnosisStep, Explainer, PlanStep
 from engine.incidents.explanation_text import explanation_lines
 from engine.incidents.views.blockers import blocking_reason
 from tests.cluster_harness import OPERATOR, VERIFIER
-from tests.unit.agents.checked_site import CONNECTIONS, DB, FLEET, LOCK, OVERLOAD, Site
+from tests.unit.agents.checked_site import CONNECTIONS, DB, FLEET, LOCK, OVERLOAD, REDIS, WEB, Site
 
 
 def escalated_for_a_lock():
@@ -100,6 +104,19 @@ def test_an_effect_becomes_the_new_cause_only_if_it_outlasts_the_aftermath():
     assert site.cause.fault is FaultKind.LOCKED
     site.run(30)
     assert site.cause.fault is FaultKind.USED_UP
+
+
+def test_one_agent_cannot_turn_an_escalated_incident_into_planned_work():
+    site, incident = escalated_for_a_lock()
+    site.harness.say(
+        OPERATOR, MaintenanceStarted(site.harness.command(), (REDIS,), site.now_ms * 2)
+    )
+    author, first = next(iter(incident.attempts[0].diagnoses.items()))
+    for service, is_accepted in ((REDIS, False), (WEB, True)):
+        number = incident.attempt.number + 1
+        suspects = (Hypothesis(service, FaultKind.CRASH, 1, ()),)
+        site.harness.say(author, replace(first, attempt=number, hypotheses=suspects))
+        assert (incident.attempt.number == number) is is_accepted
 
 
 def explained(site):

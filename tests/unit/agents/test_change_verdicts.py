@@ -480,7 +480,7 @@ def test_a_request_reverts_a_change_whose_incident_is_escalated(respond, service
     site.traffic.respond = works
     site.run(180)
     assert [it.change for it in site.reverted] == [change.id]
-    assert [bool(it.closed_at) for it in site.incidents] == [True]
+    assert [bool(it.closed_at) for it in site.incidents] == [True, True]
 
 
 def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
@@ -501,7 +501,7 @@ def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
 
     site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(10)
-    assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
+    assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
 
 
 def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:
