@@ -155,7 +155,7 @@ class AgentPlanner:
             council,
             window,
             votes=spoken,
-            diagnoser=self._diagnoser,
+            findings=self._findings,
             stopwatch=self._stopwatch,
             once=self._once,
         )
@@ -244,12 +244,12 @@ class AgentPlanner:
         match incident.status:
             case IncidentStatus.OPEN | IncidentStatus.DIAGNOSED:
                 yield from self._diagnoses.diagnose(incident, now)
-                yield from self._proposals.propose(incident, choice.plan, now)
+                yield from self._proposals.propose(incident, now, choice)
             case IncidentStatus.HANDED_OVER | IncidentStatus.OBSERVED | IncidentStatus.TAKEN_OVER:
                 yield from self._diagnoses.revise(
                     incident, now, lambda: bool(self._lookout.signs_of(incident, now))
                 )
-                yield from self._proposals.propose(incident, choice.plan, now)
+                yield from self._proposals.propose(incident, now, choice)
             case IncidentStatus.PROPOSED | IncidentStatus.AWAITING_APPROVAL:
                 yield from self._proposals.assess_all(incident, now)
                 yield from self._proposals.find_outdated(incident, now)

@@ -5,7 +5,7 @@ from typing import Protocol
 
 import msgspec
 
-from engine.agents.diagnose.diagnoser import Diagnoser
+from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.choice import FixChoice, choose_fix
@@ -38,6 +38,7 @@ from engine.core.types import (
     RemediationPlan,
     ServiceName,
 )
+from engine.diagnosis.model import WaitReason
 from engine.diagnosis.resource_kinds import known_evidence, known_hypotheses
 from engine.symptoms.probe_evidence import (
     has_yet_to_probe,
@@ -71,7 +72,7 @@ class ProposalHandler:
         window: SlidingWindow,
         *,
         votes: StatementLog,
-        diagnoser: Diagnoser,
+        findings: IncidentFindings,
         stopwatch: Stopwatch,
         once: Callable[..., bool],
     ) -> None:
@@ -83,7 +84,7 @@ class ProposalHandler:
         self._machine = machine
         self._window = window
         self._votes = votes
-        self._diagnoser = diagnoser
+        self._diagnoser = findings.diagnoser
         self._stopwatch = stopwatch
         self._once = once
 
@@ -114,10 +115,28 @@ class ProposalHandler:
             return FixChoice()
         return choose_fix(self._view(incident, now), self._stopwatch, now)
 
+    def guarded_plan(self, incident: IncidentLifecycleState, now: Now) -> RemediationPlan | None:
+        """Return a plan of guarded actions that the readings justify, or None."""
+        return guarded.plan(self._view(incident, now))
+
+    def awaits_readings(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether this agent's next step is to wait for readings."""
+        wait = self.choose(incident, now).wait
+        return wait is not None and wait.reason is WaitReason.READINGS
+
+    def is_for_people(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether this agent's next step is to escalate."""
+        return self.choose(incident, now).needs_operator
+
+    def cause_needs_operator(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether a finding explains the incident, and this agent's next step is to escalate."""
+        return self._view(incident, now).cause is not None and self.is_for_people(incident, now)
+
     def propose(
-        self, incident: IncidentLifecycleState, chosen: RemediationPlan | None, now: Now
+        self, incident: IncidentLifecycleState, now: Now, choice: FixChoice | None = None
     ) -> Iterator[Operation]:
-        """Yield the ``chosen`` plan, if there is one and it is this agent's turn."""
+        """Yield the plan of this agent's ``choice``, if there is one and it is this agent's turn."""
+        chosen = (choice or self.choose(incident, now)).plan
         if chosen is None or not self.is_my_turn(
             incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE
         ):

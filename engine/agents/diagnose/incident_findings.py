@@ -50,7 +50,7 @@ class IncidentFindings:
         self._outages: dict[IncidentKey, Outage] = {}
         self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
         """The critical findings that each incident has had, until they are cleared."""
-        self._diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
+        self.diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
         self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
         """The findings that the last update dropped because their check has long been unable to run."""
 
@@ -59,7 +59,7 @@ class IncidentFindings:
         waiting = self._council.open_incidents
         self._outages = {it.key: self._outage(it, now_ms) for it in waiting}
         now = Now(now_ms, now_ms if monotonic_ms is None else monotonic_ms)
-        self._diagnoser.update(
+        self.diagnoser.update(
             self._outages, {key: it.values() for key, it in self._own.items()}, now
         )
         before, self._own, self.expired = self._own, {}, {}
@@ -85,7 +85,7 @@ class IncidentFindings:
 
     def cause_of(self, incident: IncidentLifecycleState) -> DirectCause | None:
         """Return the finding that explains ``incident``, or None."""
-        return self._diagnoser.decision_of(incident).direct_cause
+        return self.diagnoser.decision_of(incident).direct_cause
 
     def findings_of(self, incident: IncidentLifecycleState) -> Collection[TrackedFinding]:
         """Return the critical findings of ``incident`` that are not cleared, including unverified ones."""
@@ -120,7 +120,7 @@ class IncidentFindings:
         self, incident: IncidentLifecycleState, now_ms: int
     ) -> CauseIdentified | None:
         """Return this agent's report of the cause of ``incident``, if direct evidence confirms one."""
-        cause = self._diagnoser.decision_of(incident).confirmed
+        cause = self.diagnoser.decision_of(incident).confirmed
         if cause is None:
             return None
         if (found := cause.finding) is not None:
