@@ -1,6 +1,8 @@
 """The scorecard's test deployments and their scenarios, from ``lab/fleets/NAME/fleet.toml``."""
 
 import re
+from collections.abc import Iterable
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Annotated
 
@@ -12,6 +14,8 @@ from engine.core.types.changes import ChangeKind
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 FLEETS_DIR = CHECKOUT / "lab" / "fleets"
+SPARSE_ROUND_S = 30.0
+"""Traffic is sparse if one cycle of all kinds of visit takes longer than this."""
 
 Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9-]*\Z")]
 Words = Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
@@ -33,6 +37,8 @@ class Journey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """``user:password``."""
     expect: str = ""
     """Text that the last response must contain."""
+    host: str = ""
+    """The ``Host`` header, which selects one of several sites behind the fleet's ``url``."""
 
 
 class DeclaredChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -102,6 +108,10 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Regular expressions of wrong advice, which no notification may match."""
     is_felt: bool = False
     """Whether users feel the fault although no visit fails, as they do with slow pages."""
+    min_hold_s: Annotated[int, msgspec.Meta(ge=0, le=900)] = 0
+    """The fault stays at least this long after its command, unless it is fixed."""
+    first_visit: str = ""
+    """The kind of visit that is made right after the command, so that a quiet site shows its symptom."""
 
     def __post_init__(self) -> None:
         """Reject a scenario that has no symptom or check to show that its fault took effect."""
@@ -111,13 +121,15 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError(f"{self.name} is a slow fault. Give it both symptoms and has_check")
         if self.change and self.harmless_change:
             raise ValueError(f"{self.name} has both change and harmless_change. Remove one")
-        for pattern in (*self.explained_by, *self.misled_by):
-            try:
-                re.compile(pattern)
-            except re.error as error:
-                raise ValueError(
-                    f"{self.name} has the invalid pattern {pattern!r}: {error}"
-                ) from None
+        _require_patterns(self.name, (*self.explained_by, *self.misled_by))
+
+
+def _require_patterns(owner: str, patterns: Iterable[str]) -> None:
+    for pattern in patterns:
+        try:
+            re.compile(pattern)
+        except re.error as error:
+            raise ValueError(f"{owner} has the invalid pattern {pattern!r}: {error}") from None
 
 
 Scene = QuietScene | FaultScene
@@ -145,6 +157,22 @@ def selectors_of(scene: Scene) -> set[str]:
     return names
 
 
+class Installation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The hosts of a fleet on which the scorecard installs Incident Commander as systemd units."""
+
+    engine: Name
+    """The host that runs ``connect --install``."""
+    nodes: tuple[Name, ...] = ()
+    """The hosts that run ``node join --install``, in this order."""
+    listen: str = ""
+    """The ``ADDRESS:PORT`` at which the nodes reach the engine."""
+
+    def __post_init__(self) -> None:
+        """Reject nodes that have no address to join."""
+        if self.nodes and not self.listen:
+            raise ValueError("install has nodes but no listen. Add the engine's ADDRESS:PORT")
+
+
 class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A test deployment for the scorecard, with its simulated visits and its scenarios."""
 
@@ -159,12 +187,35 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An environment variable without which the fleet cannot run."""
     quiet: tuple[QuietScene, ...] = ()
     fault: tuple[FaultScene, ...] = ()
+    install: Installation | None = None
+    """None if the engine runs as a child process of the scorecard."""
+    visitor_network: str = ""
+    """The IPv4 network from which each visit takes its source address. It must be routed locally."""
+    known_problems: tuple[str, ...] = ()
+    """Regular expressions for the problems that exist before the first scenario and are never fixed.
+
+    An incident whose key matches belongs to no scenario. Pages whose title matches are counted apart.
+    """
 
     def __post_init__(self) -> None:
-        """Reject a fleet in which two scenarios have the same name."""
+        """Reject repeated scenario names, unknown kinds of visit, and invalid patterns or networks."""
         names = [scene.name for scene in self.scenes]
         if repeated := {name for name in names if names.count(name) > 1}:
             raise ValueError(f"two scenarios are named {min(repeated)}. Rename one")
+        journeys = {it.name for it in self.visit}
+        for scene in self.fault:
+            if scene.first_visit and scene.first_visit not in journeys:
+                raise ValueError(
+                    f"{scene.name} has the unknown first_visit {scene.first_visit!r}. "
+                    f"Use one of {', '.join(sorted(journeys))}"
+                )
+            if self.is_sparse and not (scene.has_check and scene.first_visit):
+                raise ValueError(
+                    f"visits are too rare to show {scene.name}. Add has_check and first_visit"
+                )
+        _require_patterns("known_problems", self.known_problems)
+        if self.visitor_network and IPv4Network(self.visitor_network).num_addresses < 4:
+            raise ValueError(f"visitor_network {self.visitor_network} is too small. Use a /24")
 
     @property
     def scenes(self) -> tuple[Scene, ...]:
@@ -175,6 +226,11 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def round_size(self) -> int:
         """The number of visits in one cycle of simulated traffic, which includes every kind of visit."""
         return sum(journey.weight for journey in self.visit)
+
+    @property
+    def is_sparse(self) -> bool:
+        """Whether the regular visits are too rare to show in time that the fleet has recovered."""
+        return self.round_size / self.visits_per_s > SPARSE_ROUND_S
 
     @property
     def directory(self) -> Path:

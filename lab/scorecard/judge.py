@@ -12,7 +12,13 @@ from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
-from lab.scorecard.recording import IncidentRecord, NotificationRecord, Recording, Visit
+from lab.scorecard.recording import (
+    IncidentRecord,
+    NotificationRecord,
+    Recording,
+    Visit,
+    WarningRecord,
+)
 
 OUTAGE_WINDOW_S = 60.0
 OUTAGE_SHARE = 0.5
@@ -80,6 +86,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     falsely_resolved: bool = False
     """Whether one of them was the last open incident, so that the product showed no problem."""
     felt_without_notification: bool = False
+    known_problem_pages: int = 0
 
 
 def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
@@ -156,6 +163,11 @@ def _with_warning(scene: Scene, recording: Recording) -> Recording:
     if not isinstance(scene, FaultScene) or not scene.expects_warning or recording.incidents:
         return recording
     found = next((it for it in recording.warnings if _matches(it.service, scene.services)), None)
+    # An alarm, such as the one for an unreachable node, names its subject only in its text.
+    alarms = (it for it in recording.notifications if not it.incidents)
+    found = found or next(
+        (WarningRecord(it.at, "", "", "") for it in alarms if is_explained(scene, [it])), None
+    )
     if found is None:
         return recording
     incident = IncidentRecord(
@@ -189,6 +201,8 @@ def is_settled(scene: Scene, recording: Recording) -> bool:
 
 def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: float) -> bool:
     now, began = recording.ended_at, effect_at(scene, recording)
+    if now - injected_at < scene.min_hold_s and not is_fixed(recording):
+        return False
     if began is None or (scene.expects_warning and not recording.incidents):
         return now - injected_at >= scene.effect_timeout_s
     if scene.is_separate and len(recording.incidents) < len(scene.services):
@@ -260,6 +274,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
     return msgspec.structs.replace(
         score,
         pages=len(recording.pages),
+        known_problem_pages=recording.known_problem_pages,
         noticed=opened_at is not None,
         noticed_after_s=None if opened_at is None else round(max(0.0, opened_at - began), 1),
         notified=notified,

@@ -1,6 +1,7 @@
 """What Incident Commander reported in a scorecard run, from its event stream and webhooks. No I/O."""
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -66,6 +67,7 @@ class _Webhook(msgspec.Struct):
 
 class _PushMessage(msgspec.Struct):
     priority: int
+    title: str = ""
 
 
 class _ListedIncident(msgspec.Struct):
@@ -92,7 +94,9 @@ def _cause_and_object(finding: str) -> tuple[str, str]:
 class Observations:
     """The incidents, actions, approval requests, notifications and changes of one engine."""
 
-    def __init__(self) -> None:
+    def __init__(self, known_problems: Sequence[str] = ()) -> None:
+        self._known_problems = known_problems
+        self.known_problem_pages: list[float] = []
         self.incidents: dict[str, IncidentRecord] = {}
         self.actions: list[ActionRecord] = []
         self.approval_requests: list[float] = []
@@ -105,12 +109,18 @@ class Observations:
         """The incidents whose current plan needs approval."""
         self._approved: set[str] = set()
 
+    def is_known_problem(self, text: str) -> bool:
+        """Check whether an incident's key or a page's title names one of the fleet's known problems."""
+        return any(re.search(it, text, re.IGNORECASE) for it in self._known_problems)
+
     def open_at(self, start: float) -> list[str]:
         """Return the keys of the incidents that opened before ``start`` and are still open."""
         return [it.key for it in self.incidents.values() if it.is_open and it.opened_at < start]
 
     def add_entry(self, key: str, entry: TimelineEntry) -> None:
         """Record an entry of the timeline of the incident ``key``."""
+        if self.is_known_problem(key):
+            return
         at = entry.at_ms / 1_000
         match entry.kind:
             case "open":
@@ -153,9 +163,11 @@ class Observations:
         data = msgspec.json.decode(body, type=_Webhook).data
         if data.stage != "over":
             blames = data.what_changed is not None and bool(data.what_changed.blamed)
+            # The list also has the ids of alarms, which have no number and are not incidents.
+            keys = tuple(it for it in data.incidents if "#" in it)
             self.notifications.append(
                 NotificationRecord(
-                    at, data.incidents, data.headline, data.facts, data.cause_status or "", blames
+                    at, keys, data.headline, data.facts, data.cause_status or "", blames
                 )
             )
             self.warnings += (
@@ -169,8 +181,10 @@ class Observations:
         Raises:
             DecodeError: the body is not such a message.
         """
-        if msgspec.json.decode(body, type=_PushMessage).priority >= AUDIBLE_PRIORITY:
-            self.pages.append(at)
+        message = msgspec.json.decode(body, type=_PushMessage)
+        if message.priority >= AUDIBLE_PRIORITY:
+            pages = self.known_problem_pages if self.is_known_problem(message.title) else self.pages
+            pages.append(at)
 
     def add_diagnoses(self, listing: bytes) -> None:
         """Record each incident's diagnosed service and cause, from ``incident list --json`` output.

@@ -19,7 +19,8 @@ from msgspec.structs import replace
 
 from lab.scorecard.change_scores import awaits_verdict
 from lab.scorecard.fleets import FaultScene, Fleet, Scene, change_of, load_fleet
-from lab.scorecard.judge import is_served
+from lab.scorecard.installed_product import InstalledProduct
+from lab.scorecard.judge import is_fixed, is_served
 from lab.scorecard.monit.daemon import Monit
 from lab.scorecard.product import Product
 from lab.scorecard.recording import Played, Progress, Recording
@@ -63,6 +64,8 @@ class Player:
         self._directory = directory
         self._visitors = Visitors(fleet)
         self._responder = responder
+        self._counted_pages = 0
+        """How many pages about known problems the recordings of earlier scenarios hold."""
 
     async def play_all(self, scenes: Sequence[Scene]) -> None:
         """Start the responder on the test fleet and run the scenarios in order.
@@ -101,6 +104,7 @@ class Player:
             # A silent replay would hide that the scene stopped the engine.
             send(Played(scene.name, replace(self._observe(recording), error=str(error))))
             raise
+        self._counted_pages += recording.known_problem_pages
         try:
             async with self._responder.undoing():
                 undone = await self._script(scene, "off")
@@ -124,6 +128,8 @@ class Player:
         self._log(f"{scene.name} on")
         objection = (await self._script(scene, "on")).objection
         recording = replace(recording, injected_at=time.time(), error=objection)
+        if isinstance(scene, FaultScene) and scene.first_visit:
+            await self._visitors.add_visit(scene.first_visit)
         change = change_of(scene)
         deployed = await self._script(scene, "state") if change else None
         checked_at = listed_at = 0.0
@@ -135,7 +141,7 @@ class Player:
             if has_check and time.time() - checked_at >= CHECK_EVERY_S:
                 recording = await self._check(scene, recording)
                 checked_at = time.time()
-            recording = self._observe(recording)
+            recording = await self._confirm_fix(scene, self._observe(recording))
             if self._responder.is_settled(scene, recording):
                 if not change:
                     break
@@ -155,6 +161,14 @@ class Player:
                 is_deployment_altered=await self._script(scene, "state") != deployed,
                 leaked_in=await asyncio.to_thread(self._responder.outputs_with, change.secrets),
             )
+        return self._observe(recording)
+
+    async def _confirm_fix(self, scene: Scene, recording: Recording) -> Recording:
+        """Visit every site of a sparse fleet once an action seems to have removed the fault."""
+        is_gone = isinstance(scene, FaultScene) and not recording.check_passes
+        if not (self._fleet.is_sparse and is_gone and recording.actions) or is_fixed(recording):
+            return recording
+        await self._visitors.add_round()
         return self._observe(recording)
 
     async def _check(self, scene: Scene, recording: Recording) -> Recording:
@@ -180,6 +194,7 @@ class Player:
             approval_requests=sum(at >= start for at in seen.approval_requests),
             notifications=tuple(it for it in seen.notifications if it.at >= start),
             pages=tuple(at for at in seen.pages if at >= start),
+            known_problem_pages=len(seen.known_problem_pages) - self._counted_pages,
             warnings=tuple(it for it in seen.warnings if it.at >= start),
             # A file's time can lag behind the clock by a few milliseconds.
             changes=tuple(it for it in seen.changes.values() if it.at >= start - 1),
@@ -198,6 +213,8 @@ class Player:
         while (now := time.time()) < deadline:
             self._responder.require_running()
             served = is_served(self._visitors.since(since), self._fleet.round_size, since)
+            if not served and self._fleet.is_sparse:
+                await self._visitors.add_round()
             if not served:
                 resolve_at = now + RESOLVE_AFTER_S
             if self._responder.has_open_incident:
@@ -231,7 +248,13 @@ async def _main(name: str, scene_names: Sequence[str]) -> None:
     fleet = load_fleet(name)
     scenes = [scene for scene in fleet.scenes if scene.name in scene_names]
     out, monit = Path(os.environ["OUT"]), os.environ.get("MONIT_DIR")
-    responder: Responder = Monit(fleet, out, Path(monit)) if monit else Product(out)
+    responder: Responder
+    if monit:
+        responder = Monit(fleet, out, Path(monit))
+    elif fleet.install:
+        responder = InstalledProduct(out, fleet.install, fleet.known_problems)
+    else:
+        responder = Product(out, fleet.known_problems)
     code = 0
     try:
         await Player(fleet, out, responder).play_all(scenes)

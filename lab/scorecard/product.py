@@ -23,8 +23,8 @@ from engine.stream.commands import DisplayedPlan
 from engine.stream.connection import EventsReceived, LinkEvent, StateReceived
 from engine.stream.link import NotConnected, StreamSubscription
 from engine.stream.local_instances import EngineLocator
-from engine.stream.state import IncidentRow, ScreenState
-from engine.stream.wire import Lane
+from engine.stream.state import IncidentRow, ScreenState, TimelineEntry
+from engine.stream.wire import Lane, LaneEvent
 from lab.scorecard.fleets import CHECKOUT, Scene
 from lab.scorecard.judge import is_settled
 from lab.scorecard.observations import Observations
@@ -66,11 +66,17 @@ class Product:
     The engine stops when the test fleet's Linux namespaces are removed.
     """
 
-    def __init__(self, directory: Path) -> None:
-        self.observations = Observations()
+    def __init__(
+        self,
+        directory: Path,
+        known_problems: Sequence[str] = (),
+        settings: Path | None = None,
+        data_dir: Path | None = None,
+    ) -> None:
+        self.observations = Observations(known_problems)
         self._directory = directory
-        self._settings = directory / FILE
-        self._data_dir = data_dir_for(self._settings)
+        self._settings = settings or directory / FILE
+        self._data_dir = data_dir or data_dir_for(self._settings)
         self._place = EngineLocator(root=self._data_dir)
         self._link = self._place.link(
             self._on_event, StreamSubscription(STREAM_HZ, (Lane.TIMELINE,))
@@ -93,21 +99,24 @@ class Product:
         try:
             await web.TCPSite(receiver, "127.0.0.1", 0).start()
             adapt_settings(self._settings, receiver.addresses[0][1])
-            with (self._directory / "engine.log").open("ab") as log:
-                self._engine = await asyncio.create_subprocess_exec(
-                    *(*MAIN, "engine", "--config", str(self._settings)),
-                    cwd=self._directory,
-                    stdin=asyncio.subprocess.PIPE,
-                    stdout=log,
-                    stderr=log,
-                )
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(it) for it in (self._link.run(), self._approve())]
+                await self._start()
                 yield
                 for task in tasks:
                     task.cancel()
         finally:
             await receiver.cleanup()
+
+    async def _start(self) -> None:
+        with (self._directory / "engine.log").open("ab") as log:
+            self._engine = await asyncio.create_subprocess_exec(
+                *(*MAIN, "engine", "--config", str(self._settings)),
+                cwd=self._directory,
+                stdin=asyncio.subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+            )
 
     @property
     def is_ready(self) -> bool:
@@ -134,7 +143,7 @@ class Product:
     @property
     def has_open_incident(self) -> bool:
         """Whether any incident is open, including one that only a single agent has reported so far."""
-        return bool(self._open_rows() or self.observations.open_at(math.inf))
+        return bool(self._scenario_rows() or self.observations.open_at(math.inf))
 
     def require_running(self) -> None:
         """Check that the engine is still running and that none of its events were lost.
@@ -153,21 +162,15 @@ class Product:
         Raises:
             HarnessError: the command failed.
         """
-        listing = self._directory / "incidents.json"
-        data_dir = ("--run-dir", str(self._data_dir))
-        await self._run("list.log", "incident", "list", *data_dir, "--json", str(listing))
-        self.observations.add_diagnoses(listing.read_bytes())
+        self.observations.add_diagnoses(await self._list("incident", "list.log"))
 
     async def read_changes(self) -> None:
         """Add the current entries of the change log to the observations.
 
         If the command fails, the product has shown no change, and is scored accordingly.
         """
-        listing = self._directory / "changes.json"
-        data_dir = ("--data-dir", str(self._data_dir))
         with suppress(HarnessError):
-            await self._run("changes.log", "change", "list", *data_dir, "--json", str(listing))
-            self.observations.add_changes(listing.read_bytes())
+            self.observations.add_changes(await self._list("change", "changes.log"))
 
     def outputs_with(self, secrets: Sequence[str]) -> tuple[str, ...]:
         """Return the names of the outputs, ledgers and logs that contain one of ``secrets``."""
@@ -183,7 +186,7 @@ class Product:
 
     async def resolve_incidents(self) -> None:
         """Resolve the open incidents, as the operator who removed the fault would."""
-        for row in self._open_rows():
+        for row in self._scenario_rows():
 
             def resolve(command: CommandId, row: IncidentRow = row) -> IncidentClosedManually:
                 note = "The scorecard removed the fault."
@@ -195,6 +198,13 @@ class Product:
                 await self._link.send(self._place.operator().order(resolve, _now_ms()))
             await asyncio.sleep(APPROVAL_POLL_S)
 
+    async def _list(self, noun: str, log_name: str) -> bytes:
+        """Return the JSON list of the incidents or the changes, and keep it in the run's directory."""
+        listing = self._directory / f"{noun}s.json"
+        data_dir = ("--data-dir", str(self._data_dir))
+        await self._run(log_name, noun, "list", *data_dir, "--json", str(listing))
+        return listing.read_bytes()
+
     async def _run(self, log_name: str, *arguments: str) -> None:
         line = f"{shlex.join((*MAIN, *arguments))} >{log_name} 2>&1"
         if (await shell.run(line, self._directory, COMMAND_TIMEOUT_S)).code != 0:
@@ -203,6 +213,9 @@ class Product:
     def _open_rows(self) -> list[IncidentRow]:
         rows = (self._state.incident, *self._state.beside.values())
         return [row for row in rows if row is not None and not row.closed_ms]
+
+    def _scenario_rows(self) -> list[IncidentRow]:
+        return [it for it in self._open_rows() if not self.observations.is_known_problem(it.key)]
 
     async def _approve(self) -> None:
         sent_at: dict[DisplayedPlan, float] = {}
@@ -223,9 +236,12 @@ class Product:
             self._lost_events += event.lost
             for it in event.events:
                 if it.timeline is not None:
-                    self._log("timeline.jsonl", msgspec.json.encode(it))
-                    self.observations.add_entry(it.incident, it.timeline)
+                    self._on_entry(it, it.timeline)
         self.observations.add_rows(self._open_rows())
+
+    def _on_entry(self, event: LaneEvent, entry: TimelineEntry) -> None:
+        self._log("timeline.jsonl", msgspec.json.encode(event))
+        self.observations.add_entry(event.incident, entry)
 
     async def _on_webhook(self, request: web.BaseRequest) -> web.Response:
         body = await request.read()

@@ -148,6 +148,8 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     """When the last successful run of the fault's check began."""
     pages: tuple[float, ...] = ()
     """The times of the notifications that make a phone ring."""
+    known_problem_pages: int = 0
+    """The number of pages about the fleet's known problems since the previous scenario ended."""
 
 
 class Progress(msgspec.Struct, frozen=True, tag="progress"):

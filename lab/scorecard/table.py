@@ -190,6 +190,8 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
             f"{sum(bool(it.actions or it.approval_requests) for it in quiet)} with an action or an approval "
             "request"
         )
+    if pages := sum(it.known_problem_pages for it in (*faults, *quiet)):
+        yield f"{fleet}, pages about problems that existed before the first scenario: {pages}"
 
 
 def _verdict(rows: Sequence[Row]) -> str:

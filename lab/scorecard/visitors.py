@@ -8,10 +8,14 @@ import re
 import ssl
 import time
 from collections import deque
+from collections.abc import Sequence
+from ipaddress import IPv4Network
+from urllib.parse import urlsplit
 
 import aiohttp
 
 from lab.scorecard.fleets import Fleet, Journey
+from lab.scorecard.judge import SERVED_FOR_S
 from lab.scorecard.recording import SERVED, Visit
 
 VISIT_TIMEOUT_S = 10.0
@@ -20,6 +24,8 @@ MAX_VISITS = 20_000
 """Only the newest are kept; a scene has a few hundred."""
 MAX_PAGE_BYTES = 1 << 20
 MAX_NUMBER = 50
+ROUND_S = SERVED_FOR_S + 1
+"""The time from the first to the last visit of an extra round."""
 
 
 class Visitors:
@@ -29,6 +35,8 @@ class Visitors:
         self._fleet = fleet
         self._tls = ssl.create_default_context(cafile=fleet.ca_file or None)
         self._visits: deque[asyncio.Task[Visit]] = deque(maxlen=MAX_VISITS)
+        self._journeys = [it for it in fleet.visit for _ in range(it.weight)]
+        self._address_rng = random.Random(0)
 
     def since(self, start: float) -> tuple[Visit, ...]:
         """Return the finished visits that began at or after ``start``, up to the first unfinished one.
@@ -42,7 +50,7 @@ class Visitors:
     async def run(self) -> None:
         """Send visits until cancelled."""
         rng = random.Random(0)
-        journeys = [it for it in self._fleet.visit for _ in range(it.weight)]
+        journeys = self._journeys.copy()
         rng.shuffle(journeys)
         async with asyncio.TaskGroup() as group:
             for journey in itertools.cycle(journeys):
@@ -51,6 +59,27 @@ class Visitors:
                 )
                 await asyncio.sleep(1 / self._fleet.visits_per_s)
 
+    async def add_visit(self, name: str) -> None:
+        """Make one extra visit of the kind ``name``, which counts like a regular one."""
+        await self._add([next(it for it in self._journeys if it.name == name)])
+
+    async def add_round(self) -> None:
+        """Make every kind of visit within a few seconds, as an owner does after a repair."""
+        await self._add(self._journeys)
+
+    async def _add(self, journeys: Sequence[Journey]) -> None:
+        async with asyncio.TaskGroup() as group:
+            for index, journey in enumerate(journeys):
+                if index:
+                    await asyncio.sleep(ROUND_S / (len(journeys) - 1))
+                self._visits.append(group.create_task(self.visit(journey)))
+
+    def _source(self) -> tuple[str, int] | None:
+        if not self._fleet.visitor_network:
+            return None
+        network = IPv4Network(self._fleet.visitor_network)
+        return str(network[self._address_rng.randrange(1, network.num_addresses - 1)]), 0
+
     async def visit(self, journey: Journey, number: int = 1) -> Visit:
         """Make one simulated visit to the website and return its result."""
         started_at = time.time()
@@ -58,7 +87,7 @@ class Visitors:
             async with (
                 asyncio.timeout(VISIT_TIMEOUT_S),
                 aiohttp.ClientSession(
-                    connector=aiohttp.TCPConnector(ssl=self._tls),
+                    connector=aiohttp.TCPConnector(ssl=self._tls, local_addr=self._source()),
                     cookie_jar=aiohttp.CookieJar(unsafe=True),
                     raise_for_status=True,
                 ) as browser,
@@ -79,6 +108,9 @@ class Visitors:
 async def _browse(browser: aiohttp.ClientSession, url: str, journey: Journey) -> bool:
     """Send the HTTP requests of one visit, and return whether the page had the expected text."""
     headers = {"Referer": url}
+    if journey.host:
+        referer = urlsplit(url)._replace(netloc=journey.host).geturl()
+        headers = {"Host": journey.host, "Referer": referer}
     if journey.basic_auth:
         headers["Authorization"] = "Basic " + base64.b64encode(journey.basic_auth.encode()).decode()
     data: dict[str, str] | str | None = None

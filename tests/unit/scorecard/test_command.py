@@ -69,7 +69,7 @@ def test_the_script_of_a_fleet_has_exactly_the_declared_scenarios(name):
     declared = {f"{scene.name} {verb}" for scene in fleet.scenes for verb in ("on", "off")}
     checked = (it for it in fleet.scenes if isinstance(it, FaultScene) and it.has_check)
     declared |= {f"{scene.name} check" for scene in checked}
-    assert set(re.findall(r'"([a-z-]+ (?:on|off|check))"', script)) == declared
+    assert set(re.findall(r'"([a-z0-9-]+ (?:on|off|check))"', script)) == declared
 
 
 def test_a_fault_without_proof_is_rejected(tmp_path):

@@ -16,9 +16,11 @@ class Site:
         self.url = ""
         self.release = asyncio.Event()
         self.paths = []
+        self.clients = []
 
     async def handle(self, request):
         self.paths.append(request.path)
+        self.clients.append((request.host, request.remote))
         if request.path == "/hang":
             await self.release.wait()
         if request.method == "POST":
@@ -80,3 +82,24 @@ async def test_good_visits_are_not_shown_while_an_earlier_one_hangs(site, monkey
     with suppress(asyncio.CancelledError):
         await task
     assert len(shown) <= 1
+
+
+async def test_a_visit_asks_for_its_own_site_from_an_address_of_the_visitor_network(site):
+    journey = Journey("wiki", "/", host="wiki.example.test")
+    crowd = Visitors(Fleet("test", site.url, 1, (journey,), visitor_network="127.0.1.0/24"))
+    for _ in range(5):
+        await crowd.visit(journey)
+    hosts, sources = zip(*site.clients, strict=True)
+    assert set(hosts) == {"wiki.example.test"}
+    assert all(it.startswith("127.0.1.") for it in sources)
+    assert len(set(sources)) > 1
+
+
+async def test_an_extra_round_makes_every_kind_of_visit_and_counts(site, monkeypatch):
+    monkeypatch.setattr(visitors, "ROUND_S", 0.05)
+    crowd = Visitors(Fleet("test", site.url, 0.01, (Journey("a", "/"), Journey("b", "/error"))))
+    await crowd.add_round()
+    await crowd.add_visit("b")
+    first, second, _ = made = crowd.since(0)
+    assert [(it.journey, it.result) for it in made] == [("a", "ok"), ("b", "500"), ("b", "500")]
+    assert second.started_at - first.started_at >= 0.045

@@ -1,0 +1,128 @@
+"""Control of an Incident Commander that is installed as systemd units on the hosts of a test fleet.
+
+The scorecard runs outside the hosts, so it outlives a reboot. It shares the network namespace of
+the engine's host, and sees each host's files below ``mounts/HOST/root`` in the run's directory.
+``lab/fleets/common/hosts.sh`` provides both.
+"""
+
+import asyncio
+import shlex
+import time
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from engine.cli.connect import FILE
+from engine.stream.connection import LinkEvent, ReconnectPending
+from engine.stream.state import ScreenState, TimelineEntry
+from engine.stream.wire import LaneEvent
+from lab.scorecard.data_copy import copy_data_dir
+from lab.scorecard.fleets import FLEETS_DIR, Installation
+from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN, Product
+from lab.scorecard.responder import HarnessError
+from lab.soak import shell
+
+ON_HOST = ("bash", str(FLEETS_DIR / "common" / "on.sh"))
+DATA_DIR = Path(".local", "state", "incident-commander", Path(FILE).stem)
+"""The engine's default data directory, relative to the home directory of its host's root."""
+COPY_DIR = "data"
+RETURN_TIMEOUT_S = 180.0
+"""How long the engine gets to become ready again after a scenario, which may have rebooted its host."""
+READY_POLL_S = 0.5
+
+
+class InstalledProduct(Product):
+    """The product after ``connect --install`` on one host and ``node join --install`` on the others.
+
+    systemd restarts its processes, so a lost connection is not an error until a scenario is over.
+    """
+
+    def __init__(
+        self, directory: Path, installation: Installation, known_problems: Sequence[str] = ()
+    ) -> None:
+        home = directory / "mounts" / installation.engine / "root" / "root"
+        super().__init__(directory, known_problems, home / FILE, home / DATA_DIR)
+        self._installation = installation
+        self._entries: set[tuple[str, int, str, str, str]] = set()
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None]:
+        """Install the product, approve all its plans within this context, and then copy its data.
+
+        Raises:
+            HarnessError: a command of the installation failed.
+        """
+        try:
+            async with super().running():
+                yield
+        finally:
+            await self._copy_data()
+
+    @asynccontextmanager
+    async def undoing(self) -> AsyncGenerator[None]:
+        """Copy the product's data after a scenario is undone, and wait until the engine is ready.
+
+        Raises:
+            HarnessError: the engine did not become ready.
+        """
+        yield
+        await self._copy_data()
+        deadline = time.monotonic() + RETURN_TIMEOUT_S
+        while not self.is_ready:
+            if time.monotonic() >= deadline:
+                raise HarnessError(self.why_not_ready)
+            self._link.hurry()
+            await asyncio.sleep(READY_POLL_S)
+
+    @property
+    def why_not_ready(self) -> str:
+        """The error to report if the swarm does not become ready."""
+        return f"the engine did not become ready; see journal-{self._installation.engine}.log"
+
+    async def _start(self) -> None:
+        engine, log = self._installation.engine, "connect.log"
+        await self._run(log, "connect", "--yes", "--install")
+        if not self._installation.nodes:
+            return
+        create = ("node", "token", "create", "scorecard", "--mode", "auto", "--quiet")
+        listen = ("--listen", self._installation.listen)
+        token = (await self._read(engine, (*create, *listen), "token", log)).decode().strip()
+        # One after the other, because the order decides the names of the services.
+        for host in self._installation.nodes:
+            await self._run_on(host, ("node", "join", token, "--yes", "--install"), log)
+
+    async def _list(self, noun: str, log_name: str) -> bytes:
+        arguments = (noun, "list", "--json", "-")
+        return await self._read(self._installation.engine, arguments, f"{noun}s.json", log_name)
+
+    async def _run(self, log_name: str, *arguments: str) -> None:
+        await self._run_on(self._installation.engine, arguments, log_name)
+
+    async def _read(self, host: str, arguments: Sequence[str], file: str, log_name: str) -> bytes:
+        """Run the product's command on ``host``, and return its output, which is also kept in ``file``."""
+        await self._run_on(host, arguments, log_name, f">{file}")
+        return (self._directory / file).read_bytes()
+
+    async def _run_on(
+        self, host: str, arguments: Sequence[str], log_name: str, redirection: str = ""
+    ) -> None:
+        line = f"{shlex.join((*ON_HOST, host, *MAIN, *arguments))} >>{log_name} 2>&1 {redirection}"
+        if (await shell.run(line, self._directory, COMMAND_TIMEOUT_S)).code != 0:
+            raise HarnessError(f"`{' '.join(arguments[:2])}` failed on {host}; see {log_name}")
+
+    async def _copy_data(self) -> None:
+        target = self._directory / COPY_DIR
+        for problem in await asyncio.to_thread(copy_data_dir, self._data_dir, target):
+            self._log("copy.log", problem.encode())
+
+    def _on_event(self, event: LinkEvent) -> None:
+        if isinstance(event, ReconnectPending):
+            self._state = ScreenState()
+        super()._on_event(event)
+
+    def _on_entry(self, event: LaneEvent, entry: TimelineEntry) -> None:
+        # A restarted engine sends the timeline again, and may have corrected its times.
+        identity = (event.incident, entry.sequence_number, entry.kind, entry.who, entry.text)
+        if identity not in self._entries:
+            self._entries.add(identity)
+            super()._on_entry(event, entry)
