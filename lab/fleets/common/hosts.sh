@@ -33,6 +33,7 @@ power_on() {
   local directory=$MOUNTS/$1 keeper
   rm -f "$directory/booted"
   mkdir -p "$MOUNTS/cgroup/$1"
+  outside ip link set "to-$1" up
   (
     echo $BASHPID >"$MOUNTS/cgroup/$1/cgroup.procs"
     exec setsid nsenter --net="$directory/net" unshare --cgroup --mount --uts --ipc --pid --fork \
@@ -44,7 +45,6 @@ power_on() {
   tr -d ' ' <"/proc/$keeper/task/$keeper/children" >"$directory/init"
   # systemd cannot enable controllers in a cgroup that holds a foreign process.
   echo $keeper >"$MOUNTS/cgroup/outside/cgroup.procs"
-  outside ip link set "to-$1" up
   retry 120 sh -c '[ -e "$0" ] || [ ! -e "$1" ]' "$directory/booted" "/proc/$keeper/task/$keeper/ns/net"
   [ -e "$directory/booted" ] || { echo "$1 did not boot: $(tail -n 1 "$OUT/boot-$1.log")" >&2; return 1; }
   retry 180 on "$1" systemctl is-active -q multi-user.target
