@@ -33,7 +33,7 @@ def stat_file(name: bytes = b"api", state: bytes = b"S") -> bytes:
         (b"(sd-pam)", "(sd-pam)"),
         (b"a) T 1 (b", "a) T 1 (b"),
         (b"two\nlines", "two\nlines"),
-        (b"caf\xc3", "caf\ufffd"),
+        (b"th\xc3", "th\ufffd"),
     ],
 )
 def test_fields_are_found_after_any_command_name(stored: bytes, name: str) -> None:
