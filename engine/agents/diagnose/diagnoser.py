@@ -53,7 +53,7 @@ class Diagnoser:
         findings: Mapping[IncidentKey, Collection[TrackedFinding]],
         now: Now,
     ) -> None:
-        """Decide anew for each open incident, given its symptoms and its critical findings."""
+        """Decide again for each open incident, given its symptoms and its critical findings."""
         self._ranked_ms = {key: it for key, it in self._ranked_ms.items() if key in outages}
         self._results = {}
         for incident in self._machine.open_incidents:
