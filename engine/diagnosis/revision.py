@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from engine.changes.verdicts.blame import Standing, blamed_changes
 from engine.consensus.state_machine.cause_status import is_specific
-from engine.core.types import Hypothesis
+from engine.core.types import CitationKind, Hypothesis
 from engine.diagnosis.direct_causes import may_be_effect
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.mechanisms import candidate_of
@@ -16,6 +16,8 @@ from engine.diagnosis.timing import AFTERMATH_MS, REVISION_SETTLE_MS
 
 SURE_PERMILLE = 800
 """The probability that an inferred cause needs for a revision."""
+BUSY_WORKERS = "workers-used-up"
+"""Workers are busy whatever they wait for, so this logged cause says nothing new."""
 CauseKey = tuple[str, str, str]
 """The service, the kind of fault, and the id of the change or of the cause."""
 
@@ -48,7 +50,8 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
     if decision.wait is not None or not decision.causes:
         return False
     first, key = decision.causes[0], leading_key(decision)
-    if key in [*map(cause_key, earlier)] or first.mechanism is Mechanism.OVERLOAD:
+    is_effect = first.mechanism is Mechanism.OVERLOAD or first.cause == BUSY_WORKERS
+    if is_effect or key in [*map(cause_key, earlier)]:
         return False
     if first.hypothesis is None:
         return first.mechanism is Mechanism.CHANGE or first.strength is Strength.CONFIRMED
@@ -60,8 +63,12 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
 
 def settle_ms(decision: Decision) -> int:
     """Return how long the first cause of ``decision`` must lead before it revises a diagnosis."""
-    finding = decision.causes[0].finding
-    return AFTERMATH_MS if finding is not None and may_be_effect(finding) else REVISION_SETTLE_MS
+    first = decision.causes[0]
+    cited = [it.cites for it in first.hypothesis.evidence[:1]] if first.hypothesis else []
+    may_linger = any(it and it.kind is CitationKind.LOG for it in cited) or (
+        first.finding is not None and may_be_effect(first.finding)
+    )
+    return AFTERMATH_MS if may_linger else REVISION_SETTLE_MS
 
 
 def _still_holds(previous: Hypothesis, first: Candidate, decision: Decision) -> bool:

@@ -65,4 +65,4 @@ REVISION_INTERVAL_MS = 2_000
 REVISION_SETTLE_MS = 5_000
 """How long a new cause must lead before it replaces the diagnosis of an escalated incident."""
 AFTERMATH_MS = 30_000
-"""The same for a finding that can be an effect, because effects outlast the cause that has just ended."""
+"""The same for log lines and for a finding that can be an effect. Both outlast a cause that has ended."""

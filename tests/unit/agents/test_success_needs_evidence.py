@@ -257,7 +257,7 @@ def test_a_service_that_waits_for_another_address_is_escalated_with_that_address
     assert "198.51.100.10:80" in alarm.remedy
     grouper = NotificationGrouper()
     before = notification(site, grouper).revision
-    log(site, WORKER_TIMEOUT, 20)
+    log(site, WORKER_TIMEOUT, 45)
     assert notification(site, grouper).revision == before, "busy workers are no new failure"
 
 
