@@ -101,7 +101,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "the table",
     )
     add(
-        "--save-recordings",
+        "--recordings",
         type=Path,
         metavar="DIR",
         help="write a recording of each scenario with a valid result into this directory, for "
@@ -143,9 +143,9 @@ def run(args: argparse.Namespace) -> int:
     cache = Path(args.cache or os.environ.get(CACHE_VARIABLE) or default_cache).resolve()
     stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection])
     stopped_by = 0 if args.report else _play(args, selection, cache, stores)
-    for fleet, scenes in selection if args.save_recordings and not stopped_by else ():
+    for fleet, scenes in selection if args.recordings and not stopped_by else ():
         store, label = stores.store(PRODUCT, fleet), label_of(fleet, args.app)
-        for line in save_recordings(store, label, scenes, args.save_recordings):
+        for line in save_recordings(store, label, scenes, args.recordings):
             _progress(line)
     chosen = [
         (fleet, label_of(fleet, args.app), it) for fleet, scenes in selection for it in scenes
