@@ -4,6 +4,7 @@ import pytest
 
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.vote import diagnosis_role
 from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import (
@@ -13,7 +14,6 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
-from engine.diagnosis import service_ranking as diagnosis
 from engine.diagnosis.service_ranking import rank
 from engine.symptoms.broken_links import cut_off_callers
 from engine.telemetry.samples import LogObservation
@@ -50,7 +50,9 @@ def restarted(
     restart = plan(
         (RestartService(name, run.generation),), Hypothesis(name, kind, 990), SHOP, now_ms
     )
-    return {it.assess(window, SHOP, restart, now_ms).verdict for it in (diagnosis, repair_planning)}
+    return {
+        it.assess(window, SHOP, restart, now_ms).verdict for it in (diagnosis_role, repair_planning)
+    }
 
 
 @pytest.mark.parametrize("ill", [LinkImpairment.RESETS, LinkImpairment.SWALLOWS])

@@ -181,16 +181,17 @@ def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry
 def test_rejects_a_plan_that_it_would_not_sign(now_ms: int) -> None:
     harness = proposed()
 
-    said = mind_of(harness).step(at(now_ms))
+    explanation, vote = mind_of(harness).step(at(now_ms))
 
-    assert said == [PlanAssessed(CHECKOUT, harness.proposal.digest, AssessmentVerdict.REJECT, 0)]
+    assert "the plan has expired" in explanation.reason
+    assert vote == PlanAssessed(CHECKOUT, harness.proposal.digest, AssessmentVerdict.REJECT, 0)
 
 
 def test_abstains_only_after_having_waited_for_its_window() -> None:
     mind = mind_of(proposed())
 
     assert mind.step(at(IN_TIME_MS)) == []
-    (said,) = mind.step(at(IN_TIME_MS + StepTimeouts().assess_ms // 2))
+    _, said = mind.step(at(IN_TIME_MS + StepTimeouts().assess_ms // 2))
 
     assert isinstance(said, PlanAssessed)
     assert said.verdict is AssessmentVerdict.ABSTAIN
@@ -198,7 +199,7 @@ def test_abstains_only_after_having_waited_for_its_window() -> None:
 
 def test_repeats_the_same_vote_after_a_crash_and_is_not_quarantined() -> None:
     harness, memory = proposed(), Memory()
-    (first,) = mind_of(harness, memory=memory).step(at(NOT_AFTER_MS))
+    _, first = mind_of(harness, memory=memory).step(at(NOT_AFTER_MS))
 
     # The agent would now assess the plan differently, but it has already voted.
     (second,) = mind_of(harness, memory=memory).step(at(IN_TIME_MS))

@@ -9,7 +9,7 @@ from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.processes import SHED_S
 from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
-from engine.agents.vote import communication, prediction
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
@@ -26,7 +26,7 @@ from engine.core.types import (
     SetParameter,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.service_ranking import rank
 from engine.symptoms.routes import has_retrying_caller, removable_replicas
 from engine.symptoms.service_internals import internal_state
 from engine.telemetry.samples import StatusObservation, UsageObservation
@@ -80,7 +80,7 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
     harm, wanted = CASES[kind]
     window, now_ms = seen(harm)
 
-    found = diagnosis.rank(window, SHOP, now_ms).hypotheses
+    found = rank(window, SHOP, now_ms).hypotheses
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 30_000, frozenset())
 
     assert (found[0].service, found[0].kind) == (wanted.service, kind)
@@ -90,13 +90,13 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
         assert (action.service, action.session) == (POSTGRES, "7001")
     else:
         assert action == wanted
-    for brain in (communication, detection, diagnosis, prediction, repair_planning):
+    for brain in (communication, detection, diagnosis_role, prediction, repair_planning):
         assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
 def test_a_parameter_that_was_changed_in_the_meantime_is_not_set_again() -> None:
     window, now_ms = seen(misconfigured)
-    found = diagnosis.rank(window, SHOP, now_ms).hypotheses
+    found = rank(window, SHOP, now_ms).hypotheses
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 9_000, frozenset())
     other, later_ms = seen(
         lambda stream: stream.configure("cart", ServiceImpairment(error_share=0.8))
@@ -108,7 +108,7 @@ def test_a_parameter_that_was_changed_in_the_meantime_is_not_set_again() -> None
 
 def test_a_swarm_with_an_older_action_catalogue_proposes_no_newer_actions() -> None:
     window, now_ms = seen(misconfigured)
-    found = diagnosis.rank(window, SHOP, now_ms).hypotheses
+    found = rank(window, SHOP, now_ms).hypotheses
 
     assert (
         repair_planning.plan(
@@ -139,7 +139,7 @@ def test_a_parameter_change_that_changes_nothing_and_permanent_load_shedding_are
     action: SetParameter,
 ) -> None:
     window, now_ms = seen(flooded)
-    (claim, *_) = diagnosis.rank(window, SHOP, now_ms).hypotheses
+    (claim, *_) = rank(window, SHOP, now_ms).hypotheses
     plan = action_catalogue.plan((action,), claim, SHOP, now_ms + 9_000)
 
     assert "sets a parameter" in action_catalogue.plan_rejection_reason(plan, SHOP)
@@ -152,7 +152,7 @@ def test_a_cache_that_cannot_grow_is_neither_flushed_nor_restarted(is_own: bool)
     filled(stream)
     stream.live(6, window)
     now_ms, tried = stream.now_ms, frozenset({(REDIS, "cache-mb")})
-    found = diagnosis.rank(window, SHOP, now_ms).hypotheses[:1]
+    found = rank(window, SHOP, now_ms).hypotheses[:1]
 
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 30_000, tried)
 

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
-from engine.agents.vote import communication, prediction
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     AssessmentVerdict,
@@ -19,7 +19,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.service_ranking import rank
 from engine.symptoms.routes import degraded_callers
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
@@ -114,11 +114,11 @@ def sought(
     stream: SimulatedShop, window: SlidingWindow
 ) -> tuple[Hypothesis, RemediationPlan | None]:
     stream.live(7, window)
-    found = diagnosis.rank(window, SHOP, stream.now_ms).hypotheses
+    found = rank(window, SHOP, stream.now_ms).hypotheses
     until_ms = stream.now_ms + 9_000
     plan = repair_planning.plan(found, window, SHOP, stream.now_ms, until_ms, frozenset())
     if plan is not None:
-        for brain in (communication, detection, diagnosis, prediction, repair_planning):
+        for brain in (communication, detection, diagnosis_role, prediction, repair_planning):
             verdict = brain.assess(window, SHOP, plan, stream.now_ms).verdict
             assert verdict is AssessmentVerdict.ACCEPT, brain
     return found[0], plan

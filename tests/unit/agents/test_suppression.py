@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
-from engine.agents.vote import prediction
+from engine.agents.vote import diagnosis_role, prediction
 from engine.consensus.cluster.action_catalogue import plan as planned
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
@@ -33,7 +33,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
+from engine.diagnosis.service_ranking import rank
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.symptoms.suppression import is_plan_blocked, restart_block_reason
 from engine.telemetry.samples import (
@@ -226,7 +226,7 @@ def test_callers_of_a_manually_stopped_service_are_not_restarted(
     site.pass_s(140, life, alive=False, answer=HealthCheckResult.REFUSED)
     now_ms = site.now_ms
 
-    found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
+    found = rank(site.window, FLEET, now_ms).hypotheses
 
     assert found[0].service == STORE
     assert not repair_planning.plan(found, site.window, FLEET, now_ms, now_ms + 30_000, frozenset())
@@ -338,7 +338,7 @@ def test_a_server_that_exited_cleanly_is_the_suspect_once_its_callers_fail(
     )
     now_ms = site.now_ms
 
-    found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
+    found = rank(site.window, FLEET, now_ms).hypotheses
     plan = repair_planning.plan(found, site.window, FLEET, now_ms, now_ms + 30_000, frozenset())
 
     assert site.alarm is not None
@@ -346,7 +346,7 @@ def test_a_server_that_exited_cleanly_is_the_suspect_once_its_callers_fail(
     assert plan is not None
     assert [type(it) for it in plan.actions] == [RestartService]
     assert plan.actions[0].service == STORE
-    for judge in (detection, repair_planning, diagnosis, prediction):
+    for judge in (detection, repair_planning, diagnosis_role, prediction):
         assert judge.assess(site.window, FLEET, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
 
 
@@ -355,7 +355,7 @@ def test_a_clean_server_exit_that_affects_no_caller_is_no_incident() -> None:
     site.pass_s(30, ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms), alive=False)
 
     assert site.alarm is None
-    assert not diagnosis.rank(site.window, FLEET, site.now_ms).hypotheses
+    assert not rank(site.window, FLEET, site.now_ms).hypotheses
 
 
 def test_an_agent_that_has_not_probed_since_a_server_exited_does_not_block_its_restart() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
-from engine.agents.vote import communication, prediction
+from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     AssessmentVerdict,
@@ -19,7 +19,6 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
 from engine.symptoms.symptom_location import (
     failing_datastore,
     indicator_services,
@@ -29,7 +28,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CART, CATALOG, PAYMENTS, POSTGRES = map(ServiceName, ("cart", "catalog", "payments", "postgres"))
-JUDGES = (communication, detection, diagnosis, prediction, repair_planning)
+JUDGES = (communication, detection, diagnosis_role, prediction, repair_planning)
 
 
 def watched(stream: SimulatedShop, seconds: int = 45) -> SlidingWindow:

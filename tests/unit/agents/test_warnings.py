@@ -129,7 +129,7 @@ def test_agents_that_see_no_leak_do_not_confirm_the_warnings_of_others() -> None
 def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.agents.vote.prediction.HORIZON_MS", 5_000)
+    monkeypatch.setattr("engine.symptoms.forecasts.HORIZON_MS", 5_000)
     swarm = Swarm()
     swarm.leak()
     swarm.live(33)

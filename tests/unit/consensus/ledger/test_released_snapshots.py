@@ -26,6 +26,7 @@ from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.consensus.state_machine import packing, state_digests
 from engine.consensus.state_machine.contradiction import AssessmentHistory
 from engine.consensus.state_machine.machine_state import MachineState
+from engine.consensus.state_machine.state import FollowUp
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.views import timelines
 from tests.fleet.stored import unpacked
@@ -34,6 +35,8 @@ FORMATS = Path(__file__).parents[3] / "formats"
 AGENT_LEDGER = "agents/detection-1/ledger.sqlite"
 ENGINE_LEDGER = "engine/ledger.sqlite"
 RELEASES = ("7098983c", "38a4ac97")
+FORMAT_5_CLASSES = {FollowUp}
+"""Classes that no released format has stored."""
 newest_release = pytest.mark.parametrize("data_dir", RELEASES[-1:], indirect=True)
 
 
@@ -160,7 +163,7 @@ def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
 ) -> None:
     released = expected["classes"]
     renamed = {(module, old): new for module, old, new in read_rows("renamed_names.txt")}
-    written = {packing._name_of(kind): kind for kind in named_classes()}
+    written = {packing._name_of(kind): kind for kind in named_classes() - FORMAT_5_CLASSES}
 
     assert written.keys() <= released.keys()
     for name, kind in written.items():

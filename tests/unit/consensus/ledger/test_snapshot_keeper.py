@@ -151,7 +151,7 @@ def _harm(path: Path, how: str) -> None:
         case "another number":
             write_snapshot(path, type(snapshot)(PERIOD, snapshot.state, snapshot.sums))
         case "another state":
-            state = snapshot.state[:99] + b"?" + snapshot.state[100:]
+            state = snapshot.state[:99] + bytes([snapshot.state[99] ^ 1]) + snapshot.state[100:]
             write_snapshot(path, type(snapshot)(snapshot.number, state, snapshot.sums))
 
 

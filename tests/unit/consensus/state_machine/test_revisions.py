@@ -79,6 +79,4 @@ def test_after_a_takeover_the_ledger_refuses_the_agents_plan():
     harness.say(
         OPERATOR, IncidentTakenOver(harness.command(), harness.key, harness.incident.version)
     )
-    assert (
-        harness.ignored(RESOLUTION, proposal(harness)) == "an operator has taken over the incident"
-    )
+    assert harness.ignored(RESOLUTION, proposal(harness)) == "the incident is taken over"
