@@ -81,6 +81,7 @@ CHECK_VALID_MS = 900_000
 USAGE_VALID_MS = 11_000
 """How long a reading of resource usage stays valid: two sampling intervals."""
 MAX_ANSWERS = 128
+MAX_CACHED_LOG_COUNTS = 128
 MAX_LOG_ROWS = 512
 """Maximum number of (second, level, template) rows per service."""
 MAX_MISSES = 512
@@ -159,6 +160,8 @@ class SlidingWindow:
         self._logs: dict[ServiceName, deque[LogObservation]] = {
             name: deque(maxlen=MAX_LOG_ROWS) for name in names
         }
+        self._log_counts: dict[tuple[str, int, int], list[LogCount]] = {}
+        """Results of ``logs`` since the last new line. Many rules ask for the same period."""
         self._statuses: dict[ServiceName, ServiceStatus] = {}
         self._status_ms: dict[ServiceName, int] = {}
         """Time of the orchestrator's latest status for each service."""
@@ -217,6 +220,7 @@ class SlidingWindow:
         self._health = {it: self._health.get(it) or deque(maxlen=MAX_ANSWERS) for it in names}
         self._alive = {it: self._alive.get(it) or deque(maxlen=MAX_ANSWERS) for it in names}
         self._logs = {it: self._logs.get(it) or deque(maxlen=MAX_LOG_ROWS) for it in names}
+        self._log_counts.clear()
         self._alerts.follow(names)
         told = (
             *(self._said, self._counted, self._statuses, self._status_ms, self._lives),
@@ -294,6 +298,7 @@ class SlidingWindow:
     def _add_lines(self, seen: LogObservation) -> None:
         if not self._add_to(self._logs, seen):
             return
+        self._log_counts.clear()
         if self.history.logs_from_s is None and not self.cadence.calls_ms:
             # The logs were followed from the start; they were just empty.
             self.history.logs_from_s = (self._first_ms or seen.at_ms) / 1_000
@@ -832,6 +837,14 @@ class SlidingWindow:
         They are sorted by frequency, with exceptions winning ties. Lines that only introduce
         another line come last. Stack frames are omitted, because they give a location but no error.
         """
+        key = (service, from_ms, to_ms)
+        if key not in self._log_counts:
+            if len(self._log_counts) >= MAX_CACHED_LOG_COUNTS:
+                self._log_counts.clear()
+            self._log_counts[key] = self._count_logs(*key)
+        return list(self._log_counts[key])
+
+    def _count_logs(self, service: str, from_ms: int, to_ms: int) -> list[LogCount]:
         found: dict[tuple[str, str, str], int] = {}
         seen_here: set[tuple[str, str, str]] = set()
         for row in reversed(self._logs.get(ServiceName(service), ())):
