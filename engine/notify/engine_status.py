@@ -189,6 +189,15 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the failure is left to another incident."""
 
 
+class StatedCause(msgspec.Struct, frozen=True):
+    """The ids of the cause that a notification states in words."""
+
+    service: str
+    kind: str
+    cause_id: str = ""
+    """The id of a logged cause or of an orchestrator's finding, which is more specific than ``kind``."""
+
+
 class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """An open incident or an active alarm about the swarm itself."""
 
@@ -253,6 +262,7 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the fault is back although a fix had ended it."""
     awaits_requests: bool = False
     """Whether nothing fails any more, and only a successful request is missing."""
+    cause: StatedCause | None = None
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

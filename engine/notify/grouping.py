@@ -336,6 +336,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             revision=max(case.revision for case in urgent or cases),
             numbers=tuple(sorted(number for case in about for number in case.numbers)),
             cause_status=worst.last.cause_status,
+            cause=worst.last.cause,
             finding=worst.last.finding,
             what_changed=worst.last.what_changed,
             severity=severity,

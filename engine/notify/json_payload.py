@@ -28,6 +28,7 @@ def body_of(letter: Notification, now_ms: int) -> bytes:
         "url": message.url,
         "facts": {fact.key: fact.words for fact in message.facts},
         "cause_status": message.cause_status or None,
+        "cause": message.cause,
         "finding": message.finding,
         "what_changed": message.what_changed,
         "severity": message.severity or None,

@@ -14,6 +14,7 @@ from engine.notify.engine_status import (
     FieldLabel,
     NotificationField,
     NotificationStage,
+    StatedCause,
 )
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import WhatChanged
@@ -90,6 +91,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether ``do`` is the next step, although nobody is paged."""
     is_unverified: bool = False
     """Whether an incident was closed without evidence of a recovery."""
+    cause: StatedCause | None = None
+    """The cause of the most urgent incident."""
 
     @property
     def is_over(self) -> bool:
@@ -105,7 +108,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     def digest(self) -> str:
         """A hash of the content, which changes whenever the text does."""
         lasting = msgspec.structs.replace(
-            self, settled=False, ongoing="", what_changed=None, announces_note=False
+            self, settled=False, ongoing="", what_changed=None, announces_note=False, cause=None
         )
         return digest_of("message", encode(lasting)).hex()[:16]
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 
+from engine.diagnosis.waits import SYMPTOM_ONLY_KINDS
 from lab.scorecard.fleets import FaultScene
 from lab.scorecard.recording import NotificationRecord
 
@@ -25,7 +26,7 @@ def is_misleading(scene: FaultScene, notification: NotificationRecord) -> bool:
     """Check whether a notification sends its reader in a wrong direction.
 
     It does if it gives advice that the fault declares as wrong, blames a change for a fault that no
-    change caused, or states a cause that names neither the fault's service nor its object.
+    change caused, or states a cause that omits the fault's object and has the wrong service or kind.
     """
     if any(_contains(_text_of(notification), pattern) for pattern in scene.misled_by):
         return True
@@ -34,8 +35,16 @@ def is_misleading(scene: FaultScene, notification: NotificationRecord) -> bool:
     if notification.cause_status not in STATED:
         return False
     cause = " ".join(notification.fields.get(key, "") for key in CAUSE_FIELDS)
+    if _has_wrong_kind(scene, notification):
+        return not all(_contains(cause, pattern) for pattern in scene.explained_by)
     patterns = (*scene.explained_by, *_service_patterns(scene.services))
     return not any(_contains(cause, pattern) for pattern in patterns)
+
+
+def _has_wrong_kind(scene: FaultScene, notification: NotificationRecord) -> bool:
+    """Check whether a notification states more than a symptom, and none of the fault's causes."""
+    stated = set(notification.causes)
+    return bool(stated.difference(SYMPTOM_ONLY_KINDS)) and stated.isdisjoint(scene.causes)
 
 
 def _text_of(notification: NotificationRecord) -> str:

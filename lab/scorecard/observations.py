@@ -10,6 +10,7 @@ from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES, IncidentStatus
 from engine.core.types import OutcomeKind
 from engine.core.types.changes import ChangeVerdict
+from engine.notify.engine_status import StatedCause
 from engine.stream.state import UNVERIFIED_STATUS, IncidentRow, TimelineEntry
 from lab.scorecard.recording import (
     ActionRecord,
@@ -58,6 +59,8 @@ class _WebhookData(msgspec.Struct):
     headline: str = ""
     facts: dict[str, str] = {}
     cause_status: str | None = None
+    cause: StatedCause | None = None
+    finding: _ListedFinding | None = None
     what_changed: _WhatChanged | None = None
 
 
@@ -89,6 +92,22 @@ def orchestrator_cause_and_object(finding: str) -> tuple[str, str]:
             kind, _, name = thing.partition(" ")
             return cause.value, f"{kind.lower()}:{name}"
     return "", ""
+
+
+def _notification_record(data: _WebhookData, at: float) -> NotificationRecord:
+    cause = data.cause or StatedCause("", "")
+    check = data.finding.check if data.finding and data.cause_status == "confirmed" else ""
+    return NotificationRecord(
+        at,
+        # The list also has the ids of alarms, which have no number and are not incidents.
+        incidents=tuple(it for it in data.incidents if "#" in it),
+        headline=data.headline,
+        fields=data.facts,
+        cause_status=data.cause_status or "",
+        blames_change=data.what_changed is not None and bool(data.what_changed.blamed),
+        service=cause.service,
+        causes=tuple(filter(None, (cause.kind, cause.cause_id, check))),
+    )
 
 
 class Observations:
@@ -162,14 +181,7 @@ class Observations:
         """
         data = msgspec.json.decode(body, type=_Webhook).data
         if data.stage != "over":
-            blames = data.what_changed is not None and bool(data.what_changed.blamed)
-            # The list also has the ids of alarms, which have no number and are not incidents.
-            keys = tuple(it for it in data.incidents if "#" in it)
-            self.notifications.append(
-                NotificationRecord(
-                    at, keys, data.headline, data.facts, data.cause_status or "", blames
-                )
-            )
+            self.notifications.append(_notification_record(data, at))
             self.warnings += (
                 WarningRecord(at, it.service, it.check, f"{it.object.kind}:{it.object.name}")
                 for it in data.warnings

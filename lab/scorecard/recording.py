@@ -97,6 +97,10 @@ class NotificationRecord(msgspec.Struct, frozen=True):
     """The lines below the headline, by their keys in the webhook."""
     cause_status: str = ""
     blames_change: bool = False
+    service: str = ""
+    """The service that the stated cause blames."""
+    causes: tuple[str, ...] = ()
+    """The ids of the stated cause: its kind of fault, and any logged cause, finding or check."""
 
 
 class AlertRecord(msgspec.Struct, frozen=True):

@@ -52,6 +52,7 @@ from engine.notify.engine_status import (
     NotificationField,
     NotificationStage,
     OpenProblem,
+    StatedCause,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
 from engine.remediation.resources.bindings import Binding
@@ -308,7 +309,15 @@ def _build_failure(
         symptoms=current_symptoms(incident, council, window, now_ms) if window is not None else (),
         has_returned=has_returned,
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
+        cause=_stated_cause(account),
     )
+
+
+def _stated_cause(summary: IncidentSummary) -> StatedCause | None:
+    if not summary.suspects:
+        return None
+    first = summary.suspects[0]
+    return StatedCause(first.service, first.kind, first.told or first.complaint_kind)
 
 
 def _is_fixed_unattended(incident: IncidentLifecycleState) -> bool:

@@ -64,6 +64,20 @@ def test_a_cause_in_the_wrong_place_misleads_and_an_unknown_one_does_not(fields,
     assert score_of(**fields).misleading == count
 
 
+@pytest.mark.parametrize(
+    ("text", "causes", "count"),
+    [
+        ("postgresql-15-main is leaking", ("leak",), 1),
+        ("postgresql-15-main fails requests", ("errors",), 0),
+        ("postgresql-15-main has a fault", ("leak", FAULT.causes[0]), 0),
+        ("/var/lib/postgresql is not mounted", ("leak",), 0),
+    ],
+)
+def test_a_wrong_cause_on_the_right_service_misleads_but_a_symptom_does_not(text, causes, count):
+    score = score_of(cause_status="suspected", fields={"Suspected": text}, causes=causes)
+    assert score.misleading == count
+
+
 def test_harm_during_a_fault_breaks_the_gate():
     score = judge(FAULT, reported((30, "500"), actions=(ActionRecord(15, "nginx"),)))
     assert (score.harmed, score.ineffective_actions, score.breaks_gate) == (("nginx",), 1, True)

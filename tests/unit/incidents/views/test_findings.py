@@ -82,6 +82,10 @@ def test_a_webhook_has_the_cause_status_and_the_finding(tmp_path: Path) -> None:
 
     assert data["headline"].endswith(f". Run: {COMMAND}")
     assert data["cause_status"] == "confirmed"
+    assert (data["cause"]["service"], data["cause"]["kind"]) == (
+        data["finding"]["service"],
+        "locked",
+    )
     assert data["finding"]["object"] == {"kind": "session", "name": "4711"}
     assert (data["finding"]["check"], data["finding"]["next_command"]) == (LOCK.id, COMMAND)
 
