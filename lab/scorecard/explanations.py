@@ -35,7 +35,7 @@ def is_misleading(scene: FaultScene, notification: NotificationRecord) -> bool:
     if notification.cause_status not in STATED:
         return False
     cause = " ".join(notification.fields.get(key, "") for key in CAUSE_FIELDS)
-    if _has_wrong_kind(scene, notification):
+    if not notification.blames_change and _has_wrong_kind(scene, notification):
         return not all(_contains(cause, pattern) for pattern in scene.explained_by)
     patterns = (*scene.explained_by, *_service_patterns(scene.services))
     return not any(_contains(cause, pattern) for pattern in patterns)
