@@ -56,7 +56,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.incidents.postmortem.history import IncidentHistory, ledger_at
     from engine.incidents.recording_export import RecordingSource
     from engine.recording.file import SUFFIX, write_recording
-    from engine.recording.redaction import redacted
+    from engine.recording.redaction import has_same_plans, redacted
 
     if not 1 <= args.minutes <= MAX_MINUTES:
         raise CommandError(f"--minutes is {args.minutes}. Use 1 to {MAX_MINUTES}.", exit_code=2)
@@ -82,20 +82,24 @@ def run(args: argparse.Namespace) -> int:
         path = args.out or Path(f"incident-{row.number}{SUFFIX}")
         if args.out is None and path.exists():
             raise CommandError(f"{path} exists. Remove it, or name a file with --out.", exit_code=2)
-        write_recording(path, redacted(recording))
+        shared = redacted(recording)
+        write_recording(path, shared)
     except Malformed as error:
         raise CommandError(str(error)) from None
     except PermissionError as error:
         raise CommandError(f"{error.filename}: permission denied. Use sudo.") from None
     except OSError as error:
-        raise CommandError(f"{args.out or error.filename}: {error.strerror}") from None
+        raise CommandError(f"{error.filename or args.out}: {error.strerror}") from None
     agents = len({it.agent for it in recording.inputs})
     print(
         f"Wrote {path} ({path.stat().st_size / 1_000:,.0f} kB): {key}, as {agents} of "
         f"{recording.genesis.n} agents saw it.\n"
-        "Secrets, email addresses, public IP addresses, notes and diffs were removed.\n"
+        "Recognizable secrets, email addresses, public IP addresses, notes and diffs were removed.\n"
         "It still has the names of your services, hosts, files and operators, and log lines.\n"
+        "A secret that a log line has without a label, such as password=, can remain.\n"
         f"Read it before you share it:  xz -dc {path} | python3 -m json.tool | less\n"
         f"Replay it:                    {COMMAND} lab replay {path}"
     )
+    if not has_same_plans(recording, shared):
+        print("Text was also removed from a plan, so a replay may not show that the plan ran.")
     return 0

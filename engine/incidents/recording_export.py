@@ -25,7 +25,7 @@ from engine.core.types import (
 from engine.incidents.bootstrap_files import read_bootstrap_files
 from engine.incidents.replay import read_stamped
 from engine.incidents.replay_frames import Stamped
-from engine.recording.file import IncidentRecording, RecordedEntry, RecordedInput
+from engine.recording.file import IncidentRecording, RecordedEntry, RecordedInput, require_size
 from engine.recording.journal import DIRECTORY, read_journal
 
 BASELINE_MS = 180_000
@@ -69,17 +69,12 @@ class RecordingSource:
         """Return the recording of a period. It has no inputs if no agent has stored any.
 
         Raises:
-            Malformed: A journal is from a newer release.
+            Malformed: A journal is from a newer release, or the period has too much telemetry.
             PermissionError: A journal belongs to another user.
         """
         whole, from_ms = self._whole, start_ms - BASELINE_MS
         try:
-            inputs = [
-                RecordedInput.of(agent, it)
-                for agent, journal in self._journals(whole.genesis)
-                for it in read_journal(journal, from_ms, end_ms)
-                if it.kind != "entry"
-            ]
+            inputs = list(self._inputs(from_ms, end_ms))
         except msgspec.DecodeError as error:
             raise Malformed(f"an agent's journal is from another release: {error}") from None
         changes = []
@@ -93,6 +88,15 @@ class RecordingSource:
             ledger=tuple(it for it in whole.ledger if it.at_ms <= end_ms),
             inputs=tuple(sorted(inputs, key=lambda it: it.at_ms)),
         )
+
+    def _inputs(self, from_ms: int, to_ms: int) -> Iterator[RecordedInput]:
+        size = 0
+        for agent, journal in self._journals(self._whole.genesis):
+            for it in read_journal(journal, from_ms, to_ms):
+                size += len(it.value)
+                require_size(size)
+                if it.kind != "entry":
+                    yield RecordedInput.of(agent, it)
 
     def _journals(self, genesis: Genesis) -> Iterator[tuple[AgentId, Path]]:
         """Yield the journal of each agent and of the processes that have replaced it."""

@@ -92,6 +92,12 @@ class _Header(msgspec.Struct):
     recording_format: int
 
 
+def require_size(size_bytes: int) -> None:
+    """Raise ``Malformed`` if a recording of this size is too large to be written."""
+    if size_bytes > MAX_BYTES:
+        raise Malformed(f"the recording exceeds {MAX_BYTES >> 20} MiB; export a shorter period")
+
+
 def write_recording(path: Path, recording: IncidentRecording) -> None:
     """Store ``recording`` in a file that only its owner can read.
 
@@ -99,8 +105,7 @@ def write_recording(path: Path, recording: IncidentRecording) -> None:
         Malformed: The recording is too large.
     """
     content = msgspec.json.encode(recording)
-    if len(content) > MAX_BYTES:
-        raise Malformed(f"the recording exceeds {MAX_BYTES >> 20} MiB; export a shorter period")
+    require_size(len(content))
     replace_file(path, lzma.compress(content, preset=6), mode=0o600)
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import structlog
 
+from engine.core.io.shared_files import pinned_directory, read_regular_file
 from engine.core.process.disk_space import free_bytes
 from engine.recording.inputs import (
     MAX_BLOCK_BYTES,
@@ -133,7 +134,7 @@ def read_journal(directory: Path, from_ms: int, to_ms: int) -> Iterator[StoredIn
     """Yield the stored inputs that an agent received in ``from_ms..to_ms``, oldest first.
 
     Raises:
-        PermissionError: The journal belongs to another user.
+        OSError: The journal belongs to another user, or contains a link or a special file.
     """
     try:
         paths = sorted(
@@ -145,6 +146,7 @@ def read_journal(directory: Path, from_ms: int, to_ms: int) -> Iterator[StoredIn
         if int(path.stem) > to_ms or (following is not None and int(following.stem) < from_ms):
             continue
         with suppress(FileNotFoundError):  # The agent may remove an old file at any time.
-            yield from (
-                it for it in decode_blocks(path.read_bytes()) if from_ms <= it.at_ms <= to_ms
-            )
+            # Root exports what an unprivileged agent has written.
+            with pinned_directory(directory) as pinned:
+                content = read_regular_file(pinned / path.name, MAX_DISK_BYTES)
+            yield from (it for it in decode_blocks(content) if from_ms <= it.at_ms <= to_ms)

@@ -11,6 +11,7 @@ from functools import lru_cache
 import msgspec
 from msgspec.structs import replace
 
+from engine.core.types import PlanProposed, PlanRequested
 from engine.recording.file import IncidentRecording, RecordedInput
 from engine.remediation.resources.bindings import Binding
 from engine.telemetry.redaction import redact
@@ -25,6 +26,8 @@ _ADDRESS = re.compile(
     r"(?<![\w.])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|(?<![0-9a-f]:)[23][0-9a-f]{3}:[0-9a-f:]{2,})",
     re.IGNORECASE,
 )
+_LOGIN = re.compile(r"(?<= - )(?!- )\S{1,256}(?= \[)")
+"""The user field of an access log, in which some clients send an API key."""
 _FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)\Z")
 """A digest, a public key or a signature."""
@@ -48,16 +51,29 @@ def redacted(recording: IncidentRecording) -> IncidentRecording:
     def edit(field: str, text: str) -> str:
         if field in _FREE_TEXT and text:
             return "" if field in ("stack", "diff") else REMOVED
-        return _ADDRESS.sub(placeholder, redact(text))
+        return _ADDRESS.sub(placeholder, _LOGIN.sub(REMOVED, redact(text)))
 
     bindings = _without_arguments(msgspec.to_builtins(recording.resources))
     resources = msgspec.convert(bindings, dict[str, Binding])
     return with_edited_texts(replace(recording, resources=resources), edit)
 
 
+def has_same_plans(first: IncidentRecording, second: IncidentRecording) -> bool:
+    """Check whether no plan was edited. Votes name a plan by its digest, and miss an edited one."""
+
+    def plans(recording: IncidentRecording) -> list[PlanProposed | PlanRequested]:
+        submissions = (it for entry in recording.ledger for it in entry.submissions)
+        operations = (it for submission in submissions for it in submission.operations)
+        return [it for it in operations if isinstance(it, PlanProposed | PlanRequested)]
+
+    return plans(first) == plans(second)
+
+
 def _without_arguments(value: object, field: str = "") -> object:
     """Reduce each command to its program and its placeholders, because any argument can be a secret."""
     if isinstance(value, dict):
+        if value.get("type") == "ssm":
+            return {**value, "parameters": {}}
         return {key: _without_arguments(it, key) for key, it in value.items()}
     if field in _COMMANDS and isinstance(value, list | tuple):
         return [*value[:1], *_PLACEHOLDER.findall(" ".join(value[1:]))]

@@ -68,7 +68,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Replay the recordings. Return 1 if a result is worse than its accepted score, and 0 otherwise.
+    """Replay the recordings. Return 1 if a result is worse than expected, and 0 otherwise.
 
     Raises:
         CommandError: An argument or a recording is invalid.
@@ -89,6 +89,8 @@ def run(args: argparse.Namespace) -> int:
             f"no recording was found; name a file from `{COMMAND} incident export-recording`",
             exit_code=2,
         )
+    if sys.stderr.isatty():
+        print("Replaying. Each minute of an incident takes a few seconds.", file=sys.stderr)
     results = []
     try:
         for result in _replay_all(paths, args):

@@ -40,7 +40,7 @@ def total_lines(results: Sequence[ReplayResult]) -> Iterator[str]:
     if runs := sum(it.jitter_runs for it in results):
         yield f"With jitter, {sum(it.stable_runs for it in results)} of {runs} runs keep their answer."
     if worse := [it.name for it in results if it.regressions]:
-        yield f"Worse than accepted: {', '.join(worse)}."
+        yield f"Worse than expected: {', '.join(worse)}."
 
 
 def _answer(outcome: Outcome) -> str:

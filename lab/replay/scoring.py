@@ -96,6 +96,19 @@ def regressions(accepted: ReplayScore, found: ReplayScore) -> Iterator[str]:
             yield f"{name.removesuffix('_s')} {result} instead of after {before:.0f} s"
 
 
+def shortfalls(scene: Scene | None, found: ReplayScore) -> Iterator[str]:
+    """Yield each way in which ``found`` misses the answer that ``scene`` declares."""
+    if found.false_alarm:
+        yield "a false alarm"
+    if found.is_plan_harmful:
+        yield f"the plan “{found.first_plan}” acts on a healthy service"
+    if isinstance(scene, FaultScene):
+        if not found.right_cause:
+            yield "the cause is not the declared one"
+        if scene.explained_by and not found.explained:
+            yield "no notification names the declared objects"
+
+
 def _main_incident(scene: FaultScene, outcome: Outcome) -> IncidentRecord:
     """Return the incident of the first plan, or else the oldest open one, or else the newest."""
     if not outcome.incidents:

@@ -11,7 +11,7 @@ from engine.core.io.toml_files import read_toml
 from engine.recording.file import SUFFIX, read_recording
 from lab.replay.outcome import Outcome
 from lab.replay.player import recorded_outcome, replay
-from lab.replay.scoring import ReplayScore, regressions, score_replay
+from lab.replay.scoring import ReplayScore, regressions, score_replay, shortfalls
 from lab.scorecard.fleets import CHECKOUT, FaultScene, QuietScene, Scene, fleet_names, load_fleet
 
 RECORDINGS_DIR = CHECKOUT / "tests" / "recordings"
@@ -110,7 +110,9 @@ def replay_file(path: Path, jitter_runs: int = 0, jitter_ms: int = 0) -> ReplayR
         recorded=recorded_outcome(recording),
         replayed=outcome,
         score=score,
-        regressions=tuple(regressions(accepted, score)) if accepted is not None else (),
+        regressions=tuple(
+            shortfalls(scene, score) if accepted is None else regressions(accepted, score)
+        ),
         jitter_runs=jitter_runs,
         stable_runs=sum(it.answer == outcome.answer for it in shifted),
     )

@@ -1,6 +1,7 @@
 """``incident export-recording`` and ``lab replay``, on a stored ledger with a journal."""
 
 import lzma
+import os
 import re
 import shutil
 from pathlib import Path
@@ -8,12 +9,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from engine.core.aws.bindings import SsmDocument
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.replay import read_stamped
 from engine.recording import journal
 from engine.recording.file import read_recording
-from engine.recording.redaction import redacted
+from engine.recording.redaction import has_same_plans, redacted, with_edited_texts
 from engine.remediation.resources.bindings import CommandBinding
 from engine.telemetry.records import LogRecord
 from lab.replay.player import replay
@@ -125,3 +127,37 @@ def test_a_replay_refuses_an_edited_time_or_entry_number(exported):
     for changes in ({"start_ms": exported.start_ms * 10}, {"ledger": endless}):
         with pytest.raises(Malformed):
             replay(replace(exported, **changes))
+
+
+def test_ssm_parameters_and_the_login_in_an_access_log_are_removed(exported):
+    binding = SsmDocument("restart", "i-0123456789abcdef0", {"key": ["Hunter2"]})
+    line = '10.0.0.7 - Hunter2 [28/Dec/2026] "GET /"'
+    found = redacted(replace(exported, resources={"payments": binding}, release=line))
+    assert found.resources["payments"] == replace(binding, parameters={})
+    assert found.release == line.replace("Hunter2", "<removed>")
+
+
+def test_an_edited_plan_is_noticed(exported):
+    renamed = with_edited_texts(exported, lambda _, text: text.replace("payments", "billing"))
+    assert has_same_plans(exported, redacted(exported))
+    assert not has_same_plans(exported, renamed)
+
+
+@pytest.mark.parametrize("is_link", [True, False])
+def test_a_link_or_a_pipe_in_a_journal_is_refused(journaled, tmp_path, is_link):
+    (path,) = journaled.private.rglob("*.journal")
+    moved = path.rename(tmp_path / "elsewhere")
+    if is_link:
+        path.symlink_to(moved)
+    else:
+        os.mkfifo(path)
+    assert export(journaled, tmp_path / "incident.json.xz") == 1
+
+
+def test_a_report_fails_until_its_declared_answer_is_given_or_accepted(journaled, tmp_path, capsys):
+    export(journaled, out := tmp_path / "report.json.xz")
+    (tmp_path / "report.toml").write_text('services = ["redis"]\ncauses = ["disk-full"]\n')
+    assert main(["lab", "replay", str(out)]) == 1
+    assert "is not the declared one" in capsys.readouterr().out
+    assert main(["lab", "replay", str(out), "--accept"]) == 0
+    assert main(["lab", "replay", str(out)]) == 0
