@@ -105,7 +105,7 @@ WAIT_TEXTS = {
     WaitReason.CHANGE_REPORT: "a process has exited with an error, and a change may yet be reported",
     WaitReason.CERTAINTY: "no cause is probable enough yet",
     WaitReason.CHECK: "a direct check may name the lock or the exhausted resource",
-    WaitReason.METRICS: "the suspect's own metrics have not been read since the incident began",
+    WaitReason.METRICS: "only the symptom is known, and the next readings of the suspect may explain it",
     WaitReason.LATE_EVIDENCE: "only the symptom is known, and a log line may still explain it",
     WaitReason.PROBE: "this agent has not probed the affected services since the incident began",
     WaitReason.READINGS: "readings that may justify a safer fix are due",

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 import msgspec
 
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.attributes import has_recovery_status
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import proposal_digest
 from engine.core.types import (
     AssessmentExplained,
@@ -12,6 +14,7 @@ from engine.core.types import (
     Digest,
     FactsRecorded,
     IncidentDiagnosed,
+    IncidentKey,
     PlanAssessed,
     PlanProposed,
     PlanRequested,
@@ -20,6 +23,9 @@ from engine.diagnosis.mechanisms import candidate_of
 from engine.diagnosis.model import WAIT_TEXTS
 from engine.diagnosis.records import CANDIDATE, WAIT
 from engine.diagnosis.rules import RULE_TEXTS
+from engine.incidents.postmortem.wording import describe_reason, describe_status
+from engine.incidents.views.blockers import approval_reason
+from engine.stream.state import UNVERIFIED_STATUS
 from engine.summary.phrases import describe_action
 
 MAX_STEPS = 200
@@ -81,6 +87,8 @@ class DiagnosisStep(msgspec.Struct, tag="diagnosis", tag_field="step"):
     candidates: list[ExplainedCandidate]
     cleared_services: list[str]
     """The services that the ranking found unhealthy or changed, and yet not to be the cause."""
+    evidence: list[str]
+    """What supports the leading cause."""
 
 
 class Vote(msgspec.Struct):
@@ -148,10 +156,27 @@ class Explainer:
                     step = PlanStep(at_ms, event.author, actions, [])
                     self._plans[proposal_digest(event.author, proposed)] = step
                     self.steps.append(step)
-                case None if event.kind in _OUTCOMES:
-                    self.steps.append(OutcomeStep(at_ms, event.kind, event.note))
+                case None if event.kind in _OUTCOMES or self._ends_plan(event):
+                    self.steps.append(OutcomeStep(at_ms, event.kind, self._note(event)))
                 case _:
                     pass
+
+    def _ends_plan(self, event: StateEvent) -> bool:
+        """Check whether ``event`` begins a new attempt after one that had a plan."""
+        incident = self._machine.incidents.get(IncidentKey(self._incident))
+        previous = incident.attempts[-2:-1] if incident is not None else []
+        return event.kind == "attempt" and any(it.proposals for it in previous)
+
+    def _note(self, event: StateEvent) -> str:
+        machine = self._machine
+        if (incident := machine.incidents.get(IncidentKey(self._incident))) is None:
+            return event.note
+        if event.kind == "awaiting approval":
+            return approval_reason(incident, machine)
+        if event.kind == "closed":
+            is_unverified = has_recovery_status(machine, incident.key, RecoveryStatus.UNVERIFIED)
+            return describe_status(UNVERIFIED_STATUS if is_unverified else incident.status)
+        return event.note
 
     def _add_vote(
         self, agent: AuthorId, vote: AssessmentExplained | PlanAssessed, *, is_counted: bool
@@ -189,8 +214,15 @@ class Explainer:
             )
             for it in diagnosed.hypotheses
         ]
+        cited = (it for first in diagnosed.hypotheses[:1] for it in first.evidence)
+        evidence = dict.fromkeys(describe_reason(it) for it in cited if it.weight_permille > 0)
         step = DiagnosisStep(
-            at_ms, agent, is_revision, candidates, [it.service for it in diagnosed.ruled_out]
+            at_ms,
+            agent,
+            is_revision,
+            candidates,
+            [it.service for it in diagnosed.ruled_out],
+            list(evidence),
         )
         self._diagnoses[agent] = step, diagnosed
         self._detailed.discard(agent)

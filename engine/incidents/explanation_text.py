@@ -30,6 +30,7 @@ _EVENTS = {
     "acted on": "The plan was executed",
     "handed over": "The incident was escalated",
     "cause-confirmed": "Enough agents confirmed the cause",
+    "attempt": "The agents began another attempt",
     "closed": "The incident was closed",
 }
 _NOTES = {"nobody has a plan": "no known fix applies"}
@@ -63,7 +64,7 @@ def explanation_lines(steps: Sequence[Step], zone: tzinfo | None) -> Iterator[st
             case _:
                 note = _NOTES.get(step.note, step.note)
                 title, details = (
-                    f"{_EVENTS.get(step.event, step.event)}{f' ({note})' if note else ''}",
+                    f"{_EVENTS.get(step.event, step.event)}{f': {note}' if note else ''}",
                     [],
                 )
         yield f"{clock(step.at_ms)}  {to_plain_line(title)}"
@@ -79,6 +80,8 @@ def _diagnosis_lines(step: DiagnosisStep) -> Iterator[str]:
         source = f", from {_SOURCES[it.mechanism]}" if it.mechanism in _SOURCES else ""
         doubt = f". It is not confirmed, because {_because(it)}" if it.rule else ""
         yield f"{number}. {_name(it)}: {it.strength}{share}{source}{doubt}"
+        if number == 1:
+            yield from (f"Evidence: {reason}" for reason in step.evidence)
     for it in step.candidates:
         if it.strength == RULED_OUT:
             yield f"Ruled out: {_name(it)}, because {_because(it)}"
