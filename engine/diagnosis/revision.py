@@ -40,7 +40,7 @@ def leading_key(decision: Decision) -> CauseKey | None:
 
 
 def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
-    """Check whether ``decision`` has a well-founded cause that no diagnosis so far has named.
+    """Check whether ``decision`` has a well-founded cause that the standing diagnoses have not named.
 
     ``earlier`` holds the top suspect of each of those diagnoses, oldest first.
     """

@@ -1,4 +1,4 @@
-"""The table of what explains what. It is the only place where candidates are compared. No I/O."""
+"""The table of what explains what, by which a decision compares its candidates. No I/O."""
 
 from collections.abc import Callable
 from enum import Enum
@@ -18,6 +18,7 @@ from engine.diagnosis.direct_causes import (
 )
 from engine.diagnosis.incident_evidence import Evidence
 from engine.diagnosis.model import FINDING_MECHANISMS, Candidate, Mechanism, Strength
+from engine.diagnosis.revision import SURE_PERMILLE
 from engine.diagnosis.timing import LEAD_MS, SETTLE_MS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
@@ -137,6 +138,15 @@ def _has_own_fault(_subject: Candidate, _other: Candidate, evidence: Evidence) -
     )
 
 
+def _is_specific_suspect(_subject: Candidate, other: Candidate, evidence: Evidence) -> bool:
+    """Check for a probable or agreed suspect whose fault a slow host does not produce."""
+    ranked, agreed = other.hypothesis, evidence.last_agreed
+    if ranked is None or evidence.outage.opened_by or not is_specific(ranked):
+        return False
+    is_agreed = agreed is not None and (agreed.service, agreed.kind) == (other.service, other.fault)
+    return is_agreed or ranked.probability_permille >= SURE_PERMILLE
+
+
 def _is_other_problem(subject: Candidate, other: Candidate, evidence: Evidence) -> bool:
     is_same = _finding(subject).digest == _finding(other).digest
     return not (evidence.outage.opened_by or is_same or other.fault in EFFECT_KINDS)
@@ -194,6 +204,8 @@ RULES = (
          "a more specific finding opened the incident"),
     Rule("own-fault", OVERLOAD, OUT, (), _has_own_fault,
          "a service fails in a way that a slow host does not explain"),
+    Rule("specific-suspect", OVERLOAD, OUT, RANKING, _is_specific_suspect,
+         "a service has a more specific fault"),
     Rule("may-be-effect", FINDING + WARNING + OVERLOAD, WEAKER, FINDING, _may_follow,
          "another problem can have led to it", counts_ruled_out=True),
     Rule("competing-finding", FINDING, WEAKER, FINDING, _competes,

@@ -1,4 +1,7 @@
-"""The times on which the diagnosis of an incident depends. No I/O."""
+"""The times of the diagnosis pipeline. No I/O.
+
+The queries in ``engine.symptoms``, which detection shares, and the change verdicts have their own.
+"""
 
 from engine.checks.datastores.locks import PILE_UP_MS
 from engine.symptoms.broken_links import SCRAPE_SPAN_MS

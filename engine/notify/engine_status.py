@@ -263,6 +263,8 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     awaits_requests: bool = False
     """Whether nothing fails any more, and only a successful request is missing."""
     cause: StatedCause | None = None
+    is_revised: bool = False
+    """Whether the agents have found a new cause since the escalation."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

@@ -84,7 +84,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
             self.by_incident[trouble.key] = [fault]
             is_new = self._is_new_incident(trouble, fault)
             self.is_repeat = bool(self.latest) and not is_new
-        elif _is_covered(fault, causes):
+        elif _is_covered(fault, causes[-1:] if trouble.is_revised else causes):
             return False
         else:
             causes[:] = [*causes[1 - MAX_CAUSES :], fault]

@@ -144,6 +144,8 @@ class IncidentFindings:
                 finding.service,
                 *finding.affected,
             )
+        if confirmed.finding not in active_findings(self._council) and not may_be_effect(finding):
+            return True
         earlier = self._own[incident.key].get(confirmed.finding)
         return earlier is not None and may_follow(earlier, finding, self._council.manifest)
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Iterator
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import FactsRecorded, Hypothesis, IncidentDiagnosed, IncidentKey, Operation
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.incident_evidence import OwnRanking
@@ -41,7 +42,9 @@ class DiagnosisReporter:
         )
         if decision.wait is not None:
             yield from self.report_wait(incident, decision.wait, now)
-        elif ranking is not None:
+        elif ranking is not None and self._once(
+            "diagnosed", incident.key, str(incident.attempt.number)
+        ):
             yield from self._report(incident, incident.attempt.number, decision, ranking, now)
 
     def revise(
@@ -54,15 +57,20 @@ class DiagnosisReporter:
         )
         if ranking is None or not self._diagnoser.is_revising(incident):
             return
-        if not (is_new_cause(decision, _top_suspects(incident)) and is_failing()):
+        if not (
+            is_new_cause(decision, self._standing_suspects(incident, decision)) and is_failing()
+        ):
             self._new_causes.pop(incident.key, None)
             return
         key, known = leading_key(decision), self._new_causes.get(incident.key)
         since_ms = known[1] if known is not None and known[0] == key else now.monotonic_ms
         self._new_causes[incident.key] = key, since_ms
         is_settled = now.monotonic_ms - since_ms >= settle_ms(decision)
-        if not (is_settled and self._is_unreported(incident, decision)):
+        is_in_maintenance = decision.causes[0].service in self._machine.planned
+        if is_in_maintenance or not (is_settled and self._is_unreported(incident, decision)):
             return
+        # The ledger may ignore a revision, which is then submitted again after settling again.
+        del self._new_causes[incident.key]
         yield from self._report(incident, incident.attempt.number + 1, decision, ranking, now)
 
     def report_wait(
@@ -80,6 +88,28 @@ class DiagnosisReporter:
             "follow_ups"
         )
 
+    def _standing_suspects(
+        self, incident: IncidentLifecycleState, decision: Decision
+    ) -> list[Hypothesis]:
+        """Return the top suspects since the last revision. A cause from before it is new if it returns.
+
+        There are none while a confirmed cause that has ended hides the leading one from people.
+        """
+        machine = self._machine
+        cause = machine.causes.get(incident.key)
+        shown = cause.confirmed.report if cause is not None and cause.confirmed else None
+        if (
+            shown is not None
+            and shown.finding
+            and shown.finding not in active_findings(machine)
+            and any(it.fault is not shown.fault for it in decision.causes[:1])
+        ):
+            return []
+        first = max(machine.follow_up_of(incident.key).revised, default=0)
+        attempts = (it for it in incident.attempts if it.number >= first)
+        diagnoses = (it for attempt in attempts for it in attempt.diagnoses.values())
+        return [it.hypotheses[0] for it in diagnoses if it.hypotheses]
+
     def _is_unreported(self, incident: IncidentLifecycleState, decision: Decision) -> bool:
         """Check that a machine's fault, which no hypothesis can state, is revised for only once."""
         finding = decision.causes[0].finding
@@ -95,8 +125,6 @@ class DiagnosisReporter:
         ranking: OwnRanking,
         now: Now,
     ) -> Iterator[Operation]:
-        if not self._once("diagnosed", incident.key, str(attempt)):
-            return
         fold, cause = self._machine.law.fold, decision.direct_cause
         cleared = [it for it in ranking.ruled_out if cause is None or it.service != cause.service]
         hypotheses = known_hypotheses(hypotheses_of(decision), fold)
@@ -109,8 +137,3 @@ class DiagnosisReporter:
             "candidates", incident.key, plans, *(leading_key(decision) or ())
         ):
             yield from candidate_records(incident.key, decision, now.unix_ms)
-
-
-def _top_suspects(incident: IncidentLifecycleState) -> list[Hypothesis]:
-    diagnoses = (it for attempt in incident.attempts for it in attempt.diagnoses.values())
-    return [it.hypotheses[0] for it in diagnoses if it.hypotheses]

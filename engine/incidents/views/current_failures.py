@@ -1,6 +1,6 @@
 """What the engine itself sees failing while an incident is open. No I/O.
 
-An escalated incident is not diagnosed again, and agents attribute nearby symptoms to it. A second fault
+An incident shows only its leading cause, and agents attribute nearby symptoms to it. A second fault
 would stay hidden behind it, so the notifier gets these failures beside the diagnosis.
 """
 
@@ -12,6 +12,7 @@ from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
+from engine.diagnosis.mechanisms import candidate_of
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.notify.engine_status import Failure
 from engine.summary.impact import ImpactTracker
@@ -64,7 +65,9 @@ def current_failures(
             )
         )
     if not incident.status.is_automatic:
-        found += _logged_causes(window, account, services, opened_ms, now_ms)
+        found += _logged_causes(
+            window, _diagnosed_causes(incident, account), services, opened_ms, now_ms
+        )
         found += (
             Failure(
                 text,
@@ -164,9 +167,16 @@ def _owner(council: IncidentStateMachine, probed: str) -> str:
     return candidates[-1].key if candidates else ""
 
 
+def _diagnosed_causes(incident: IncidentLifecycleState, summary: IncidentSummary) -> set[str]:
+    """Return the ids of an incident's current and earlier causes. Their log lines are no new failure."""
+    diagnoses = (it for attempt in incident.attempts for it in attempt.diagnoses.values())
+    earlier = {candidate_of(it.hypotheses[0]).cause for it in diagnoses if it.hypotheses}
+    return earlier | {it.told for it in summary.suspects[:1]}
+
+
 def _logged_causes(
     window: SlidingWindow,
-    account: IncidentSummary,
+    diagnosed: set[str],
     services: frozenset[ServiceName],
     opened_ms: int,
     now_ms: int,
@@ -175,7 +185,6 @@ def _logged_causes(
 
     An error is new if a service began to log it after the incident opened.
     """
-    diagnosed = {it.told for it in account.suspects[:1]}
     for service in sorted(services):
         line = find_cause_line(window, service, now_ms)
         if line is None or line.cause in diagnosed or line.cause not in CAUSE_PHRASES:

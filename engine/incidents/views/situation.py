@@ -310,6 +310,7 @@ def _build_failure(
         has_returned=has_returned,
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
         cause=_stated_cause(account),
+        is_revised=bool(council.follow_up_of(incident.key).revised),
     )
 
 

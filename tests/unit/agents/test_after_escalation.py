@@ -12,6 +12,7 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     IncidentTakenOver,
+    MaintenanceEnded,
     MaintenanceStarted,
     RestartService,
 )
@@ -119,6 +120,26 @@ def test_one_agent_cannot_turn_an_escalated_incident_into_planned_work():
         assert (incident.attempt.number == number) is is_accepted
 
 
+def test_a_cause_that_appears_during_maintenance_revises_the_incident_afterwards():
+    site, _ = escalated_for_a_lock()
+    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (WEB,), site.now_ms * 2))
+    site.findings = {}
+    site.kill(WEB)
+    site.run(30)
+    site.harness.say(OPERATOR, MaintenanceEnded(site.harness.command(), (WEB,)))
+    site.run(60)
+    assert (site.cause.service, site.cause.fault) == (WEB, FaultKind.CRASH)
+
+
+def test_a_cause_that_returns_replaces_the_one_that_has_ended():
+    site, _ = escalated_for_a_lock()
+    for check, fault in ((CONNECTIONS, FaultKind.USED_UP), (LOCK, FaultKind.LOCKED)):
+        site.findings = {}
+        site.find(check, DB)
+        site.run(50)
+        assert site.cause.fault is fault
+
+
 def explained(site):
     machine = IncidentStateMachine(site.harness.genesis, site.harness.rules, FLEET, VERIFIER)
     explainer = Explainer(site.incidents[0].key, machine)
@@ -135,6 +156,14 @@ def test_the_explanation_has_each_vote_with_its_reason():
     (plan,) = (it for it in steps if isinstance(it, PlanStep))
     assert len(plan.votes) >= 3
     assert len({it.reason for it in plan.votes} - {""}) == len(plan.votes)
+
+
+def test_the_explanation_has_the_evidence_and_the_reason_for_an_approval():
+    site, _ = escalated_for_a_lock()
+    with_a_crash_instead(site)
+    text = "\n".join(explanation_lines(explained(site), UTC))
+    assert "Evidence: " in text
+    assert "needs an approval: people are already handling the incident" in text
 
 
 def test_the_explanation_names_what_was_ruled_out_and_why():

@@ -119,6 +119,7 @@ CASES = {
         "host.overloaded",
     ),
     "blamed-change": (evidence(OVERLOAD, deployments=(deployment(),)), "host.overloaded"),
+    "specific-suspect": (evidence(OVERLOAD, agreed=(THROWS,)), "host.overloaded"),
     "earlier-cause": (evidence(OVERLOAD, last_agreed=THROWS), "host.overloaded"),
     "confirmed-elsewhere": (evidence(LOCK, deployments=(deployment(),)), "bad-deploy"),
     "machine-fault": (evidence(OVERLOAD, agreed=(SLOW,)), "slow"),
@@ -166,6 +167,11 @@ def test_an_overload_is_confirmed_only_without_a_more_specific_cause():
     blamed = decide(evidence(OVERLOAD, deployments=(deployment(),)))
     assert [it.mechanism for it in blamed.causes] == [Mechanism.CHANGE, Mechanism.OVERLOAD]
     assert blamed.causes[1].strength is Strength.SUSPECTED
+
+
+def test_an_overload_leaves_the_agreed_specific_suspect_for_the_planner():
+    leak = suspect(WEB, FaultKind.LEAK, 600)
+    assert hypotheses_of(decide(evidence(OVERLOAD, agreed=(leak,), last_agreed=leak))) == (leak,)
 
 
 def test_a_dead_process_confirms_only_the_suspect_that_the_ledger_has():
