@@ -125,9 +125,8 @@ def escalation_alarms(
         if suspected is None and alarm.why == NOTHING_LEFT:
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
-            why_not = _execution_failure(incident)
             alarm = _with_failed_fixes(alarm, incident, suspected, council)
-            alarm = _with_cause(alarm, suspected, window, now_ms, why_not, resources)
+            alarm = _with_cause(alarm, suspected, window, now_ms, incident, resources)
             if window is not None and not alarm.line:
                 vain = failed_restart_advice(suspected.service, window, council.lives, now_ms)
                 if vain is not None:
@@ -274,10 +273,11 @@ def _with_cause(
     best: Hypothesis,
     window: SlidingWindow | None,
     now_ms: int,
-    why_not: str,
+    incident: IncidentLifecycleState,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm:
     """Return the alarm with the most likely cause added, and advice on what to do about that cause."""
+    why_not = _execution_failure(incident)
     alarm = msgspec.structs.replace(
         alarm,
         service=best.service,
@@ -302,7 +302,7 @@ def _with_cause(
         why = f"a restart of {best.service} is unlikely to help, because {doubt.why}"
         return msgspec.structs.replace(alarm, why=why, remedy=doubt.next_step)
     # If a restart has already failed, a cause that a restart would fix is not the explanation.
-    if cause is not None and not (cause.restart_mends and alarm.why.startswith(FIX_FAILED_PREFIX)):
+    if cause is not None and not (cause.restart_mends and _executed_fixes(incident)):
         return msgspec.structs.replace(
             alarm, why=cause.name, remedy=cause.remedy, line=suspected.line
         )
