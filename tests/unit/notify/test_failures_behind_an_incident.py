@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import IncidentClosedManually, ManualResolution
@@ -15,7 +16,7 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.notify.grouping import NotificationGrouper
-from engine.notify.novelty import AlarmCauses, FailureHistory
+from engine.notify.novelty import AlarmCauses, CauseHistory, FailureHistory
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import UserImpact
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
@@ -255,3 +256,13 @@ def test_a_new_failure_does_not_replace_the_first_step_for_a_confirmed_cause(sta
     )
 
     assert FailureHistory(newest={problem.key: failure.text}).named(problem).do == step
+
+
+@pytest.mark.parametrize("is_revised", [False, True])
+def test_a_cause_that_returns_is_notified_only_after_a_revision(is_revised):
+    (first,) = escalated().state()[0]
+    first, history = replace(first, is_revised=is_revised), CauseHistory()
+    history.observe(first)
+    assert history.observe(replace(first, fault="postgres locked"))
+    assert history.observe(first) is is_revised
+    assert not history.observe(first)
