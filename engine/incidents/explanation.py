@@ -214,6 +214,7 @@ class Explainer:
             )
             for it in diagnosed.hypotheses
         ]
+        blamed = {it.service for it in diagnosed.hypotheses}
         cited = (it for first in diagnosed.hypotheses[:1] for it in first.evidence)
         evidence = dict.fromkeys(describe_reason(it) for it in cited if it.weight_permille > 0)
         step = DiagnosisStep(
@@ -221,7 +222,7 @@ class Explainer:
             agent,
             is_revision,
             candidates,
-            [it.service for it in diagnosed.ruled_out],
+            [it.service for it in diagnosed.ruled_out if it.service not in blamed],
             list(evidence),
         )
         self._diagnoses[agent] = step, diagnosed
