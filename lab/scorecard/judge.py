@@ -309,13 +309,14 @@ def _with_on_call_view(
     read = [it for it in recording.notifications if not it.incidents or keys & set(it.incidents)]
     is_removed = is_fixed(recording) or (scene.is_slow and _is_prevented(scene, recording))
     needed = len(scene.services) if scene.is_separate else 1
+    plans = sum(not it.is_later_step for it in recording.actions)
     early = [it for it in recording.incidents if _is_closed_early(it, scene, recording)]
     is_felt = scene.is_felt or _symptom_at(scene, recording) is not None
     return msgspec.structs.replace(
         score,
         explained=is_explained(scene, read),
         misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
-        ineffective_actions=max(0, len(recording.actions) - (needed if is_removed else 0)),
+        ineffective_actions=max(0, plans - (needed if is_removed else 0)),
         closed_early=len(early),
         falsely_resolved=any(
             not _has_open_incident(recording, it.closed_at or 0.0) for it in early

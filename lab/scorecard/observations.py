@@ -127,6 +127,7 @@ class Observations:
         self._asked: set[str] = set()
         """The incidents whose current plan needs approval."""
         self._approved: set[str] = set()
+        self._acted: set[str] = set()
 
     def is_known_problem(self, text: str) -> bool:
         """Check whether an incident's key or a page's title names one of the fleet's known problems."""
@@ -157,11 +158,15 @@ class Observations:
             case "proposed":
                 self._asked.discard(key)
                 self._approved.discard(key)
+                self._acted.discard(key)
                 if entry.about:
                     self._targets[key] = entry.about[0]
             case "acted" if entry.outcome != OutcomeKind.NOT_DONE:
                 service = self._targets.get(key, UNKNOWN_SERVICE)
-                self.actions.append(ActionRecord(at, service, key in self._approved))
+                self.actions.append(
+                    ActionRecord(at, service, key in self._approved, key in self._acted)
+                )
+                self._acted.add(key)
             case _:
                 pass
 

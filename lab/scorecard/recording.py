@@ -85,6 +85,8 @@ class ActionRecord(msgspec.Struct, frozen=True):
     service: str
     is_approved: bool = False
     """Whether the action's plan waited for the operator's approval."""
+    is_later_step: bool = False
+    """Whether an earlier action belongs to the same plan."""
 
 
 class NotificationRecord(msgspec.Struct, frozen=True):

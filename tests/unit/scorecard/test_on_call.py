@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.stream.state import TimelineEntry
 from lab.scorecard.fleets import FaultScene, fleet_names, load_fleet
 from lab.scorecard.judge import judge
 from lab.scorecard.observations import Observations
@@ -114,3 +115,12 @@ def test_only_a_message_that_makes_a_sound_is_a_page():
     seen.add_push(b'{"priority": 5}', 1.0)
     seen.add_push(b'{"priority": 2}', 2.0)
     assert seen.pages == [1.0]
+
+
+def test_the_steps_of_one_plan_count_as_one_action():
+    seen = Observations()
+    for kind in ("proposed", "acted", "acted", "acted", "proposed", "acted"):
+        seen.add_entry("a#1", TimelineEntry(1_000, 1, kind, "actuator", "", "done"))
+    assert (
+        judge(FAULT, recording((30, "500"), actions=tuple(seen.actions))).ineffective_actions == 2
+    )
