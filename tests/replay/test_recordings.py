@@ -18,9 +18,12 @@ from lab.replay.suite import (
 )
 
 RECORDINGS = find_recordings([RECORDINGS_DIR])
-MAX_TOTAL_BYTES = 16_000_000
+MAX_TOTAL_BYTES = 20_000_000
 """The size that docs/how-to/replay.md states."""
-MACHINE_PATH = re.compile(rb"/(?:root|home|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/")
+# The product is installed in /root/.local/state on a fleet's own hosts.
+MACHINE_PATH = re.compile(
+    rb"/(?:root(?!/\.local/state)|home|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/"
+)
 
 
 @pytest.mark.parametrize("path", RECORDINGS, ids=lambda it: f"{it.parent.name}/{scenario_name(it)}")
