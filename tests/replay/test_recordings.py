@@ -20,7 +20,7 @@ from lab.replay.suite import (
 RECORDINGS = find_recordings([RECORDINGS_DIR])
 MAX_TOTAL_BYTES = 20_000_000
 """The size that docs/how-to/replay.md states."""
-# The product is installed in /root/.local/state on a fleet's own hosts.
+# On a fleet's own hosts, the product keeps its state in the home directory of root.
 MACHINE_PATH = re.compile(
     rb"/(?:root(?!/\.local/state)|home|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/"
 )
