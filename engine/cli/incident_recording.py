@@ -96,7 +96,7 @@ def run(args: argparse.Namespace) -> int:
         f"{recording.genesis.n} agents saw it.\n"
         "Recognizable secrets, email addresses, public IP addresses, notes and diffs were removed.\n"
         "It still has the names of your services, hosts, files and operators, and log lines.\n"
-        "A secret that a log line has without a label, such as password=, can remain.\n"
+        "A secret in a log line can remain unless it has a label such as password=.\n"
         f"Read it before you share it:  xz -dc {path} | python3 -m json.tool | less\n"
         f"Replay it:                    {COMMAND} lab replay {path}"
     )
