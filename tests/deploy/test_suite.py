@@ -126,13 +126,17 @@ def test_a_hanging_check_times_out_without_blocking_others() -> None:
 def test_the_checked_swarm_is_that_of_the_deployed_build(tmp_path: Path) -> None:
     home = tmp_path / "volumes" / "fs-1" / "own" / "engine"
     registry, roots = home / ".local" / "state" / "incident-commander" / "runs", {}
-    waiting = [sys.executable, "-c", "input()"]
+    waiting = [sys.executable, "-c", "print(flush=True); input()"]
     tasks = {
-        build: subprocess.Popen(waiting, stdin=subprocess.PIPE, env={"IC_BUILD": build})
+        build: subprocess.Popen(
+            waiting, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={"IC_BUILD": build}
+        )
         for build in ("old", "new")
     }
     try:
         for build in ("new", "old"):  # The build registered last is the one being replaced.
+            # Popen can return before the kernel shows the new program's environment.
+            assert tasks[build].stdout.readline()
             roots[build] = DataPaths(tmp_path / build).make()
             roots[build].stream_address.write_text(f"ws://127.0.0.1:1/{build}")
             load_or_create_token(roots[build].stream_token)
