@@ -26,7 +26,7 @@ _ADDRESS = re.compile(
     r"(?<![\w.])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|(?<![0-9a-f]:)[23][0-9a-f]{3}:[0-9a-f:]{2,})",
     re.IGNORECASE,
 )
-_LOGIN = re.compile(r"(?<= - )(?!- )\S{1,256}(?= \[)")
+_LOGIN = re.compile(r"(?<= - )(?!- )\S{1,256}(?= \[(?!Errno)| \d\d/\w{3}/)")
 """The user field of an access log, in which some clients send an API key."""
 _FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)\Z")

@@ -161,3 +161,14 @@ def test_a_report_fails_until_its_declared_answer_is_given_or_accepted(journaled
     assert "is not the declared one" in capsys.readouterr().out
     assert main(["lab", "replay", str(out), "--accept"]) == 0
     assert main(["lab", "replay", str(out)]) == 0
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        '10.0.0.1 - Hunter2 10/Oct/2026:10:00:00 +0000 "GET /index.php" 500',
+        "app - ERROR - PermissionError: [Errno 13] Permission denied",
+    ],
+)
+def test_a_login_of_php_fpm_is_removed_but_the_name_of_an_exception_is_not(exported, line):
+    assert redacted(replace(exported, release=line)).release == line.replace("Hunter2", "<removed>")
