@@ -74,7 +74,7 @@ from engine.symptoms.probe_evidence import (
     latest_probe_results,
     starting_services,
 )
-from engine.telemetry.cadence import cadence_of
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -311,9 +311,7 @@ class Agent:
     def _new_window(self) -> SlidingWindow:
         """Return an empty sliding window for the agent's recent telemetry."""
         is_demo = self._settings is None
-        window = create_window(
-            self._council.manifest, cadence=cadence_of(is_demo=is_demo), is_rehearsal=is_demo
-        )
+        window = create_window(self._council.manifest, cadence=UNDECLARED, is_rehearsal=is_demo)
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
             self._journal.keep = self._settings.recording.keep

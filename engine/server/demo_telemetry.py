@@ -26,12 +26,19 @@ async def collect_demo(
     window: SlidingWindow,
     clock: Clock,
 ) -> None:
-    """Wait for the shop, then run the sources in its settings and scrape its call counters, until cancelled."""
+    """Declare the cadence of the shop's sources, wait for the shop, and run them until cancelled."""
+    window.cadence = EVERY_SECOND  # From now on, a source that does not deliver is missing.
     await wait_for_file(paths.endpoints)
     endpoints = read_endpoints(paths.endpoints)
     sources = sources_for(demo_settings_of(paths) or EngineSettings())
     counters = CounterScraper(
-        endpoints, window.manifest, sources.see, window.own_time, clock, sources.phase_ms
+        endpoints,
+        window.manifest,
+        sources.see,
+        window.own_time,
+        clock,
+        sources.phase_ms,
+        EVERY_SECOND.calls_ms,
     )
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(sources.run(INTERVAL_MS))

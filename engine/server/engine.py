@@ -119,7 +119,7 @@ from engine.summary.impact import ImpactTracker
 from engine.summary.traffic_impact import MeasuredTraffic
 from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.telemetry.buffer import TelemetryBuffer
-from engine.telemetry.cadence import cadence_of
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import ChecksObservation, Observation
@@ -495,7 +495,7 @@ class Engine:
 
     def _new_window(self, manifest: Manifest) -> SlidingWindow:
         is_demo = self._settings is None
-        return SlidingWindow(manifest, cadence=cadence_of(is_demo=is_demo), is_rehearsal=is_demo)
+        return SlidingWindow(manifest, cadence=UNDECLARED, is_rehearsal=is_demo)
 
     def _see(self, seen: Observation) -> None:
         self._nodes.see(seen)

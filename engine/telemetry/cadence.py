@@ -24,5 +24,5 @@ EVERY_SECOND = Cadence(1_000, 1_000, 1_000)
 
 
 def cadence_of(*, is_demo: bool) -> Cadence:
-    """Return what the sources of the demo shop, or those of a user's fleet, declare."""
+    """Return the cadence for recorded telemetry, whose sources do not run and so cannot declare it."""
     return EVERY_SECOND if is_demo else UNDECLARED

@@ -238,9 +238,12 @@ class SlidingWindow:
     def begin_anew(self, fresh: "SlidingWindow") -> None:
         """Replace all stored telemetry and state with that of the given new sliding window.
 
-        This happens in place, so that existing references to this window stay valid.
+        This happens in place, so that existing references to this window stay valid. The sources'
+        declared cadence remains.
         """
-        vars(self).update(vars(fresh))
+        vars(self).update(
+            vars(fresh), cadence=fresh.cadence if any(fresh.cadence) else self.cadence
+        )
 
     # --- Input ------------------------------------------------------------------------------------
 

@@ -39,6 +39,7 @@ from engine.core.types import (
 )
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.user_actions import UserAction, triggers_of
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     ChangesObservation,
     ChecksObservation,
@@ -75,7 +76,7 @@ class GuardedSite:
 
     def __init__(self, seed: int) -> None:
         self.chance, self.now_ms = random.Random(f"guarded:{seed}"), BEGAN_MS
-        self.windows = {it: SlidingWindow(FLEET, awaits_all=False) for it in AGENTS}
+        self.windows = {it: SlidingWindow(FLEET, cadence=UNDECLARED) for it in AGENTS}
         self.swarm = VirtualSwarm(self.windows, FLEET, seed=seed)
         self.findings: list[CheckFinding] = []
         self.failing_share = 0.0

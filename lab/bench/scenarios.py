@@ -24,6 +24,7 @@ from engine.core.types import (
     SetParameter,
 )
 from engine.diagnosis.scope import causes_of
+from engine.telemetry.cadence import cadence_of
 from engine.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
@@ -57,7 +58,9 @@ class ScenarioShop(SimulatedShop):
     def __init__(self, scene: "ShopScenario") -> None:
         """Create a healthy shop with the given scenario's request rate and failure rate."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
-        self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
+        self.window = SlidingWindow(
+            SHOP, cadence=cadence_of(is_demo=not scene.is_plain), is_rehearsal=not scene.is_plain
+        )
         self.waited_ms = 20.0
         """Simulated time that every process on the machine waits for a CPU."""
         self.mute: set[str] = set()

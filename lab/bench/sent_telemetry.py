@@ -22,6 +22,7 @@ from engine.agents.detecting_window import create_window
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
 from engine.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.sliding_window import SlidingWindow
@@ -52,8 +53,8 @@ def cores(seed: int) -> float:
         tuple(ServiceSpec(ServiceName(name), "http", "1") for name in NAMES),
         tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
     )
-    agent = _spent_s(rng, manifest, create_window(manifest, awaits_all=False))
-    return AGENTS * agent + _spent_s(rng, manifest, SlidingWindow(manifest, awaits_all=False))
+    agent = _spent_s(rng, manifest, create_window(manifest, cadence=UNDECLARED))
+    return AGENTS * agent + _spent_s(rng, manifest, SlidingWindow(manifest, cadence=UNDECLARED))
 
 
 def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> float:

@@ -20,6 +20,7 @@ from engine.diagnosis.scope import IncidentScope
 from engine.diagnosis.service_ranking import rank
 from engine.diagnosis.timing import CONCLUSIVE_PERMILLE
 from engine.symptoms.recovery import MIN_RECOVERY_MS
+from engine.telemetry.cadence import cadence_of
 from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.records_to_observations import RecordsToObservations, is_observation
@@ -60,7 +61,9 @@ class FleetDetector:
             recording.changes, recording.services, is_rehearsal=is_rehearsal
         )
         self._manifest = recording.fleet or _manifest_of(recording)
-        self._window = create_window(self._manifest, awaits_all=is_rehearsal)
+        self._window = create_window(
+            self._manifest, cadence=cadence_of(is_demo=is_rehearsal), is_rehearsal=is_rehearsal
+        )
         self._looked_ms = 0
         self._closed_ms = -SETTLE_MS
         self._uneasy_ms: int | None = None
