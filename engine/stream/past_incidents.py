@@ -66,6 +66,10 @@ class PastIncident(StreamRow, frozen=True):
     """The problem that Kubernetes or Docker shows for the suspected service, with its object first."""
     is_unverified: bool = False
     """Whether the incident was closed without evidence of a recovery."""
+    orchestrator_cause: str = ""
+    """The kind of ``orchestrator_finding``, or ``stop`` for a stopped service."""
+    orchestrator_object: str = ""
+    """The object of ``orchestrator_finding``, such as ``Secret orders-key``."""
 
     @property
     def shown_status(self) -> str:

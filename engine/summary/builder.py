@@ -348,6 +348,7 @@ def describe_hypothesis(
         line=line,
         complaint=event.template if event is not None else "",
         complaint_kind=(cited.id or cited.kind.value) if cited is not None else "",
+        complaint_object=cited.object if cited is not None else "",
         change_kind=_blamed_kind(it, council),
         is_requested_undo=_is_requested_undo(it, council),
         is_stateful=spec is not None and spec.stateful,

@@ -72,6 +72,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """Whether the service stores data, so that a login in its log is that of a client."""
     complaint_kind: str = ""
     """The kind of the orchestrator's finding in ``complaint``, or ``stop`` for a stopped service."""
+    complaint_object: str = ""
+    """The object of that finding, such as ``Secret orders-key``."""
 
 
 class ExternalAlert(SummaryStruct, frozen=True):

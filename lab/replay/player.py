@@ -196,7 +196,9 @@ def _incident_record(
     if summary is None or not summary.suspects:
         return record
     suspect, finding = summary.suspects[0], summary.finding
-    orchestrator_cause, orchestrator_object = orchestrator_cause_and_object(suspect.complaint)
+    orchestrator_cause, orchestrator_object = orchestrator_cause_and_object(
+        suspect.complaint_kind, suspect.complaint_object
+    )
     return replace(
         record,
         service=suspect.service,

@@ -81,17 +81,14 @@ class _ListedIncident(msgspec.Struct):
     cause_status: str = ""
     finding: _ListedFinding | None = None
     what_changed: _WhatChanged | None = None
-    orchestrator_finding: str = ""
+    orchestrator_cause: str = ""
+    orchestrator_object: str = ""
 
 
-def orchestrator_cause_and_object(finding: str) -> tuple[str, str]:
-    """Return the kind and the object of an orchestrator's finding, as the ledger stores that finding."""
-    for cause, meaning in FINDING_EXPLANATIONS.items():
-        thing, phrase, _ = finding.partition(" (")[0].partition(f" {meaning.says}")
-        if phrase:
-            kind, _, name = thing.partition(" ")
-            return cause.value, f"{kind.lower()}:{name}"
-    return "", ""
+def orchestrator_cause_and_object(cause: str, subject: str) -> tuple[str, str]:
+    """Return the kind and the object of an orchestrator's finding, as a fault declares them."""
+    kind, _, name = subject.partition(" ")
+    return (cause, f"{kind.lower()}:{name}") if cause in FINDING_EXPLANATIONS else ("", "")
 
 
 def _notification_record(data: _WebhookData, at: float) -> NotificationRecord:
@@ -213,7 +210,9 @@ class Observations:
             if known := self.incidents.get(row.key):
                 found = row.finding
                 blamed = row.what_changed.blamed if row.what_changed else ()
-                cause, thing = orchestrator_cause_and_object(row.orchestrator_finding)
+                cause, thing = orchestrator_cause_and_object(
+                    row.orchestrator_cause, row.orchestrator_object
+                )
                 self.incidents[row.key] = replace(
                     known,
                     service=row.service,

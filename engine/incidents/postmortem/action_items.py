@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
-from engine.core.lifecycle import ProcessLifecycleState
-from engine.core.types import FaultKind, OutcomeKind, RevertChange, RollBack
+from engine.core.types import CitationKind, FaultKind, OutcomeKind, RevertChange, RollBack
+from engine.diagnosis.citations import citation_of
 from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
@@ -198,7 +198,7 @@ def _follow_up(incident: IncidentLifecycleState, kind: FaultKind) -> str:
     diagnosis = incident.last_conclusive_diagnosis
     evidence = diagnosis.hypotheses[0].evidence if diagnosis is not None else ()
     if kind is FaultKind.CRASH and any(
-        it.template == ProcessLifecycleState.STOPPED for it in evidence
+        it and it.kind is CitationKind.STOP for it in map(citation_of, evidence)
     ):
         return "Find out why {} was stopped and not started again."
     return _FOLLOW_UP_BY_KIND[kind]

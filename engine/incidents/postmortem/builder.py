@@ -386,7 +386,12 @@ def _distinct(
 def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemSuspect:
     cause = describe_hypothesis(hypothesis, gathered.council, gathered.reads)
     reasons = (
-        EvidenceItem(text=describe_reason(it), weight=it.weight_permille / 1_000)
+        EvidenceItem(
+            text=describe_reason(it),
+            weight=it.weight_permille / 1_000,
+            service=it.signal.service,
+            template=it.template,
+        )
         for it in hypothesis.evidence
     )
     return PostmortemSuspect(

@@ -76,6 +76,8 @@ def row_of(
         is_false_alarm=account.ended_as == ManualResolution.FALSE_ALARM,
         is_for_action=council is not None and _is_only_for_action(incident, council),
         orchestrator_finding=account.suspects[0].complaint if account.suspects else "",
+        orchestrator_cause=account.suspects[0].complaint_kind if account.suspects else "",
+        orchestrator_object=account.suspects[0].complaint_object if account.suspects else "",
     )
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
+from engine.incidents.postmortem.model import EvidenceItem, Postmortem, PostmortemSuspect
 from engine.telemetry.log_example_store import FILE_NAME, read_examples
 from engine.telemetry.log_examples import LogExample
 
@@ -18,7 +18,7 @@ def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
     uncited = tuple(it for it in examples if not it.is_cited)
     if cause.suspect is None:
         return replace(postmortem, log_examples=uncited)
-    cited = (it for reason in cause.suspect.reasons for it in examples if _cites(reason.text, it))
+    cited = (it for reason in cause.suspect.reasons for it in examples if _cites(reason, it))
     return replace(
         postmortem,
         log_examples=tuple(dict.fromkeys((*cited, *uncited))),
@@ -30,15 +30,15 @@ def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
     )
 
 
-def _cites(reason: str, example: LogExample) -> bool:
-    words, _, quoted = reason.partition(": “")
-    return quoted == f"{example.template}”" and example.service in words.split()
+def _cites(reason: EvidenceItem, example: LogExample) -> bool:
+    return (reason.service, reason.template) == (example.service, example.template)
 
 
 def _with_lines(suspect: PostmortemSuspect, examples: list[LogExample]) -> PostmortemSuspect:
     reasons = []
     for reason in suspect.reasons:
-        line = next((it.line for it in examples if _cites(reason.text, it)), "")
-        words = reason.text.partition(": “")[0]
-        reasons.append(replace(reason, text=f"{words}: “{line}”") if line else reason)
+        line = next((it.line for it in examples if _cites(reason, it)), "") or reason.template
+        reasons.append(
+            replace(reason, text=reason.text.replace(f"“{reason.template}”", f"“{line}”"))
+        )
     return replace(suspect, reasons=tuple(reasons))

@@ -69,6 +69,10 @@ class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):
     text: str
     weight: float
     """How much this evidence moved the diagnosing agent, in natural-log odds. Negative means against."""
+    service: str = ""
+    """The service that the evidence is about."""
+    template: str = ""
+    """The evidence's text in the ledger, such as the template of a log line."""
 
 
 class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import main
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.incidents.replay import read_recording
 from engine.notify.channel import DeliveryAction, Notification
 from engine.notify.json_payload import body_of
@@ -96,10 +96,11 @@ def test_a_webhook_gives_its_warnings():
 
 @pytest.mark.parametrize("kind", OrchestratorFindingKind)
 def test_a_listed_finding_of_an_orchestrator_gives_its_kind_and_its_object(kind):
-    words = OrchestratorFinding(kind, "Service index", detail="provides no volume").in_words
     seen = Observations()
     seen.add_entry("a#1", TimelineEntry(1_000, 1, "open", "council", ""))
-    row = PastIncident("a#1", "", "open", 1_000, orchestrator_finding=words)
+    row = PastIncident(
+        "a#1", "", "open", 1_000, orchestrator_cause=kind, orchestrator_object="Service index"
+    )
     seen.add_diagnoses(msgspec.json.encode([msgspec.structs.asdict(row)]))
     incident = seen.incidents["a#1"]
     assert (incident.orchestrator_cause, incident.orchestrator_object) == (kind, "service:index")
