@@ -7,11 +7,14 @@ from collections.abc import Collection, Iterable
 
 from engine.changes.verdicts.blame import Suspicion
 from engine.checks.datastores.locks import BLOCKED
+from engine.checks.datastores.queues import stalled_worker
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
     IncidentStatus,
 )
+from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.service_changes import POD_TEMPLATE
 from engine.core.types import (
     ChangeInitiator,
@@ -48,7 +51,7 @@ from engine.symptoms.change_suspects import (
 from engine.symptoms.clean_exits import is_missed
 from engine.symptoms.exception_surges import last_new_exception
 from engine.symptoms.exits import KILLED, last_exit
-from engine.symptoms.finding_anomalies import location_of
+from engine.symptoms.finding_anomalies import location_of, signal_of
 from engine.symptoms.logged_causes import FAILING_RELEASE_MS, find_cause_line
 from engine.symptoms.orchestrator_findings import blocks_requests, has_failing_replica
 from engine.symptoms.persistent_slowness import may_be_only_slow
@@ -88,6 +91,8 @@ def collect_evidence(
     ).union(*(possible_origins(it, manifest) for it in findings if it.is_cause and it.is_critical))
     logs_changes = bool(window.changes.reports) and machine.law.catalogue.allows(ChangeObserved)
     needed = with_dependencies(initial_services(incident, manifest), manifest)
+    cause = machine.causes.get(incident.key)
+    confirmed = cause.confirmed.report if cause is not None and cause.confirmed else None
     return Evidence(
         now_ms=now_ms,
         manifest=manifest,
@@ -105,6 +110,9 @@ def collect_evidence(
             for it in findings
             if it.is_cause and may_be_effect(it) and _follows_release(it, window)
         ),
+        symptom_findings=frozenset(
+            it.digest for it in findings if it.is_critical and _is_symptom(it, incident, manifest)
+        ),
         deployments=tuple(suspected(window)),
         changeable=_changeable(incident, machine, window, possible),
         is_blocked_by_change=any(
@@ -116,6 +124,10 @@ def collect_evidence(
         has_expiring_certificate=any(it.certificate_fix for it in own_findings),
         agreed=current_hypotheses(incident),
         last_agreed=last_agreed,
+        confirmed=confirmed,
+        has_confirmed_ended=confirmed is not None
+        and bool(confirmed.finding)
+        and confirmed.finding not in active_findings(machine),
         is_undiagnosed=incident.status is IncidentStatus.OPEN,
         open_for_ms=open_for_ms,
     )
@@ -220,6 +232,16 @@ def _was_changed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         or suspected_release_ms(window, service, now_ms - FAILING_RELEASE_MS) is not None
         or settings_changed_ms(window, service, now_ms) is not None
     )
+
+
+def _is_symptom(
+    finding: TrackedFinding, incident: IncidentLifecycleState, manifest: Manifest
+) -> bool:
+    is_stall = bool(stalled_worker(finding.check.id, finding.service, finding.affected))
+    if is_stall and finding.service in initial_services(incident, manifest):
+        return True
+    signal = signal_of(finding, manifest)
+    return not finding.is_traffic and any(it.signal == signal for it in incident.anomalies)
 
 
 def _follows_release(finding: TrackedFinding, window: SlidingWindow) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from engine.diagnosis.confirmation import confirmed_candidate, is_hidden
 from engine.diagnosis.incident_evidence import Evidence
 from engine.diagnosis.mechanisms import MECHANISMS
 from engine.diagnosis.model import Candidate, Decision, Mechanism, Objection, Strength
@@ -38,12 +39,15 @@ def decide(evidence: Evidence) -> Decision:
         if it.strength >= Strength.SUSPECTED and it.mechanism not in _SUPPORTING
     )
     deployments = (it.deployment for it in standing if it.service in evidence.changeable)
+    symptoms = (it for it in standing if it.mechanism is Mechanism.SYMPTOM)
     decision = Decision(
         causes=causes,
         ruled_out=tuple(ruled_out),
         doubts=tuple(doubts),
-        confirmed=_confirmed(causes, standing, evidence),
+        confirmed=confirmed_candidate(causes, standing, evidence),
+        symptom=None if causes else next(symptoms, None),
         deployment=next(filter(None, deployments), None),
+        is_hidden=is_hidden(causes, evidence),
         awaits_verdict=not evidence.is_blocked_by_change,
     )
     return replace(decision, wait=wait_for(decision, evidence))
@@ -73,19 +77,3 @@ def _is_subject(candidate: Candidate, rule: Rule) -> bool:
         return candidate.strength is Strength.CONFIRMED
     # A change that awaits its verdict can be ruled out too, which ends the wait.
     return candidate.strength >= Strength.SUSPECTED or candidate.mechanism is Mechanism.CHANGE
-
-
-def _confirmed(
-    causes: Sequence[Candidate], standing: Sequence[Candidate], evidence: Evidence
-) -> Candidate | None:
-    """Return the leading finding if it is confirmed, or else the dead process that the ledger suspects."""
-    if (finding := next((it for it in causes if it.finding is not None), None)) is not None:
-        return finding if finding.strength is Strength.CONFIRMED else None
-    suspect = evidence.last_agreed
-    matching = (
-        it
-        for it in standing
-        if it.mechanism is Mechanism.PROCESS and it.strength is Strength.CONFIRMED
-        if suspect is not None and (it.service, it.fault) == (suspect.service, suspect.kind)
-    )
-    return next(matching, None)

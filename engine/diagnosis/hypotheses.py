@@ -2,9 +2,11 @@
 
 from collections.abc import Sequence
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from engine.changes.verdicts.blame import Suspicion, cite_change, cited_change
+from engine.changes.verdicts.blame import Suspicion, change_evidence, cited_change
+from engine.consensus.state_machine import cause_status
 from engine.core.types import (
     MAX_TEXT,
     Citation,
@@ -20,7 +22,7 @@ from engine.diagnosis.model import Decision
 from engine.diagnosis.service_ranking import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 
 BLAMED_PERMILLE = 970
-CONFIRMED_PERMILLE = 990
+CONFIRMED_PERMILLE = cause_status.CONFIRMED_PERMILLE
 SUSPECTED_PERMILLE = 840
 """The probability of a finding that may be an effect. The diagnosis then waits briefly for more."""
 FINDING_WEIGHT = 9_000
@@ -61,7 +63,9 @@ def finding_hypothesis(cause: DirectCause, ranked: Sequence[Hypothesis] = ()) ->
 def change_hypothesis(deployment: Suspicion, ranked: Sequence[Hypothesis] = ()) -> Hypothesis:
     """Return the hypothesis of a blamed deployment, with the evidence that ``ranked`` has for its service."""
     own = next((it.evidence for it in ranked if it.service == deployment.service), ())
-    cited = [cite_change(deployment.service, it) for it in deployment.changes[:MAX_CITED_CHANGES]]
+    cited = [
+        change_evidence(deployment.service, it) for it in deployment.changes[:MAX_CITED_CHANGES]
+    ]
     evidence = (*cited, *(it for it in own if cited_change(it) is None))[:MAX_EVIDENCE]
     return Hypothesis(deployment.service, deployment.fault, BLAMED_PERMILLE, evidence)
 
@@ -70,7 +74,7 @@ def _led_by(first: Hypothesis, ranked: Sequence[Hypothesis]) -> tuple[Hypothesis
     """Return ``first``, followed by the other hypotheses with the probability that it leaves."""
     is_same = [(it.service, it.kind) == (first.service, first.kind) for it in ranked]
     # The ledger's diagnosis may already have been scaled for this cause.
-    is_scaled = bool(ranked) and is_same[0] and ranked[0].evidence[:1] == first.evidence[:1]
+    is_scaled = bool(ranked) and is_same[0] and _lead(ranked[0]) == _lead(first)
     left = max(1, 1_000 - ranked[0].probability_permille) if is_scaled else 1_000
     others = (
         replace(
@@ -85,3 +89,8 @@ def _led_by(first: Hypothesis, ranked: Sequence[Hypothesis]) -> tuple[Hypothesis
     return (first, *(it for it in others if it.probability_permille >= MIN_PERMILLE))[
         :MAX_HYPOTHESES
     ]
+
+
+def _lead(hypothesis: Hypothesis) -> list[HypothesisEvidence]:
+    """Return the first piece of evidence without its citation, which earlier formats do not store."""
+    return [replace(it, cites=UNSET) for it in hypothesis.evidence[:1]]

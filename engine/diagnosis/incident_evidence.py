@@ -6,7 +6,7 @@ import msgspec
 
 from engine.changes.verdicts.blame import Suspicion
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import Digest, FaultKind, Hypothesis, ServiceName
+from engine.core.types import CauseIdentified, Digest, FaultKind, Hypothesis, ServiceName
 from engine.diagnosis.direct_causes import Outage
 from engine.telemetry.check_results import TrackedFinding
 
@@ -73,6 +73,8 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """The findings that a working check has just reported."""
     findings_after_release: frozenset[Digest] = frozenset()
     """The findings that began after a suspected release of a service near them."""
+    symptom_findings: frozenset[Digest] = frozenset()
+    """The findings that are symptoms of the incident, other than those in access logs."""
     deployments: tuple[Suspicion, ...] = ()
     """All deployments that are not cleared, the most likely cause first."""
     changeable: frozenset[ServiceName] = frozenset()
@@ -87,6 +89,10 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """The ledger's diagnosis of the current attempt."""
     last_agreed: Hypothesis | None = None
     """The top suspect of the ledger's newest diagnosis that names one, in any attempt."""
+    confirmed: CauseIdentified | None = None
+    """The ledger's confirmed cause."""
+    has_confirmed_ended: bool = False
+    """Whether that cause is a finding that the ledger has since cleared."""
     ranking: OwnRanking | None = None
     is_undiagnosed: bool = False
     """Whether the incident is confirmed and its current attempt has no diagnosis."""

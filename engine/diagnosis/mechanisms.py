@@ -17,6 +17,8 @@ from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST, location_of
 from engine.telemetry.check_results import TrackedFinding
 
+_WITHOUT_CAUSE_ID = (CitationKind.PROBE, CitationKind.CHANGE)
+
 
 def changes(evidence: Evidence) -> Iterator[Candidate]:
     """Yield each suspected deployment. Only a blamed one of a service near the incident is a cause."""
@@ -146,9 +148,17 @@ def logged_causes(evidence: Evidence) -> Iterator[Candidate]:
             )
 
 
+def symptoms(evidence: Evidence) -> Iterator[Candidate]:
+    """Yield the findings that are symptoms of the incident. They show what fails, but not why."""
+    for it in _critical(evidence):
+        if it.digest in evidence.symptom_findings:
+            service = location_of(it, evidence.manifest)
+            yield _from_finding(Mechanism.SYMPTOM, it, service, Strength.POSSIBLE)
+
+
 MECHANISMS: tuple[Callable[[Evidence], Iterator[Candidate]], ...] = (
     *(changes, findings, logged_warnings, threats, overloads),
-    *(ranked_services, processes, logged_causes),
+    *(ranked_services, processes, logged_causes, symptoms),
 )
 """All mechanisms, in the order of ``Mechanism``. Each yields its most likely candidate first."""
 
@@ -157,7 +167,7 @@ def candidate_of(hypothesis: Hypothesis) -> Candidate:
     """Convert a hypothesis to a candidate, with the cause and the object that its evidence cites."""
     citations = (citation_of(it) for it in hypothesis.evidence if it.weight_permille > 0)
     cited = next(
-        (it for it in citations if it and it.id and it.kind is not CitationKind.PROBE), None
+        (it for it in citations if it and it.id and it.kind not in _WITHOUT_CAUSE_ID), None
     )
     return Candidate(
         mechanism=Mechanism.RANKING,

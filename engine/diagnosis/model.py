@@ -29,10 +29,12 @@ class Mechanism(StrEnum):
     """A process that is dead, halted or stopped. It confirms a ranked cause or explains a finding."""
     LOG = "log"
     """A log line that names a known cause. It is weighed by the ranking, and limits other candidates."""
+    SYMPTOM = "symptom"
+    """A finding that is one of the incident's symptoms, such as a stalled queue or a filling disk."""
 
 
 FINDING_MECHANISMS = (Mechanism.FINDING, Mechanism.WARNING, Mechanism.THREAT, Mechanism.OVERLOAD)
-"""The mechanisms whose candidates have a ``finding``."""
+"""The mechanisms whose causes have a ``finding``."""
 
 
 class Strength(IntEnum):
@@ -143,9 +145,13 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     doubts: tuple[Objection, ...] = ()
     """Why candidates that direct evidence shows are not confirmed."""
     confirmed: Candidate | None = None
-    """The finding or the dead process that is the confirmed cause."""
+    """The finding or the dead process that this agent reports as the confirmed cause."""
+    symptom: Candidate | None = None
+    """If there is no cause, the symptom for which a guarded fix may still be proposed."""
     deployment: Suspicion | None = None
     """The deployment that best explains the incident, even if its verdict is still due."""
+    is_hidden: bool = False
+    """Whether people still see a confirmed cause that has ended, instead of the leading one."""
     awaits_verdict: bool = False
     """Whether a verdict on ``deployment`` can add anything to what the orchestrator shows."""
 

@@ -45,6 +45,8 @@ def candidate_records(
         )
         values = _values(it, doubt) | {"permille": permille.get((it.service, it.fault), 0)}
         yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(values))
+    if decision.symptom is not None:
+        yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(_values(decision.symptom, None)))
     for objection in decision.ruled_out[:MAX_RULED_OUT]:
         values = _values(objection.candidate, objection) | {"strength": "ruled-out"}
         yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(values))

@@ -44,7 +44,7 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
 
     ``earlier`` holds the top suspect of each of those diagnoses, oldest first.
     """
-    deployment = decision.deployment
+    deployment, earlier = decision.deployment, () if decision.is_hidden else earlier
     if deployment and (deployment.standing is Standing.SUSPECT or deployment.is_requested):
         return False  # The verdict is still due, or the undo has an incident of its own.
     if decision.wait is not None or not decision.causes:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, tzinfo
 
 from engine.changes.model import SHORT_ID_CHARS
+from engine.diagnosis.model import Mechanism
 from engine.incidents.explanation import (
     RULED_OUT,
     DiagnosisStep,
@@ -72,9 +73,11 @@ def explanation_lines(steps: Sequence[Step], zone: tzinfo | None) -> Iterator[st
 
 
 def _diagnosis_lines(step: DiagnosisStep) -> Iterator[str]:
-    causes = [it for it in step.candidates if it.strength != RULED_OUT]
+    symptoms = [it for it in step.candidates if it.mechanism == Mechanism.SYMPTOM]
+    causes = [it for it in step.candidates if it.strength != RULED_OUT and it not in symptoms]
     if not causes:
         yield "The cause is unknown."
+    yield from (f"A direct check shows the symptom: {_name(it)}" for it in symptoms)
     for number, it in enumerate(causes, 1):
         share = f", {it.permille / 10:.0f} %" if it.permille else ""
         source = f", from {_SOURCES[it.mechanism]}" if it.mechanism in _SOURCES else ""

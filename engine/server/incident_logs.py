@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.clock import Clock
 from engine.core.types import SignalKind
@@ -146,7 +147,7 @@ class IncidentLogs:
             return
         new_since_ms = self._opened_ms[incident.key] - LEAD_MS
         since_ms = max(now_ms - CURRENT_MS, self._earliest_ms[incident.key])
-        for service, is_evidence in _relevant_logs(incident).items():
+        for service, is_evidence in _relevant_logs(incident, self._council).items():
             template = self._recent.newest_error(
                 service, since_ms, new_since_ms, only_new=not is_evidence
             )
@@ -174,7 +175,7 @@ class IncidentLogs:
         incident, cited = self._incident(key), self._example(key, template)
         selected = self._selected.get(key, {}).values()
         found = [cited] if cited is not None else []
-        for service in _relevant_logs(incident) if incident is not None else ():
+        for service in _relevant_logs(incident, self._council) if incident is not None else ():
             found += [it for it in reversed(selected) if it.service == service]
         return next(filter(self._is_current, found), found[0] if found else None)
 
@@ -184,7 +185,8 @@ class IncidentLogs:
         Return "" if that service is the incident's main suspect.
         """
         incident = self._incident(key)
-        is_suspect = incident is not None and example.service == _suspect(incident)
+        suspect = incident_cause(self._council, incident).suspect if incident else None
+        is_suspect = suspect is not None and example.service == suspect.service
         return "" if is_suspect else f" (log of {example.service})"
 
     def _example(self, key: str, template: str = "") -> LogExample | None:
@@ -236,19 +238,15 @@ class IncidentLogs:
         return replace(row, log_line=line, log_trace=example.trace, log_ms=example.at_ms)
 
 
-def _suspect(incident: IncidentLifecycleState) -> str:
-    """Return the service that is the incident's most likely cause, or "" if there is no diagnosis."""
-    diagnosis = incident.last_conclusive_diagnosis
-    return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
-
-
-def _relevant_logs(incident: IncidentLifecycleState) -> dict[str, bool]:
+def _relevant_logs(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine
+) -> dict[str, bool]:
     """Return the services whose error logs are relevant to the incident, with the main suspect first.
 
     Each service maps to whether its log is part of the incident's evidence.
     """
-    diagnosis = incident.last_conclusive_diagnosis
-    hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
+    suspect = incident_cause(machine, incident).suspect
+    hypotheses = () if suspect is None else (suspect,)
     signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
     for anomalies in (incident.anomalies, *incident.witnesses.values()):
         signals += [it.signal for it in anomalies]

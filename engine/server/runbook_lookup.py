@@ -7,6 +7,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, runbook_directory
@@ -40,10 +41,8 @@ class RunbookLookup:
 
     def _sought(self, row: IncidentRow) -> PastIncident | None:
         incident = next((it for it in self._council.incidents.values() if it.key == row.key), None)
-        diagnosis = incident.last_conclusive_diagnosis if incident is not None else None
-        if incident is None or diagnosis is None:
+        if incident is None or (best := incident_cause(self._council, incident).suspect) is None:
             return None
-        best = diagnosis.hypotheses[0]
         words = tuple(it.template for it in best.evidence if it.template)
         # The row's title may quote a finding, whose numbers change and which no model may receive.
         title = row.title if row.finding is None else title_of(incident, self._council)

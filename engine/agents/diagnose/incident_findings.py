@@ -21,7 +21,6 @@ from engine.diagnosis.direct_causes import (
     explains,
     fits,
     may_be_effect,
-    may_follow,
     onset_fits,
     possible_origins,
 )
@@ -124,30 +123,8 @@ class IncidentFindings:
         if cause is None:
             return None
         if (found := cause.finding) is not None:
-            report = CauseIdentified(incident.key, found.service, cause.fault, found.digest)
-            return report if self._may_replace(incident, found) else None
-        is_first = self._confirmed(incident) is None
-        return CauseIdentified(incident.key, cause.service, cause.fault) if is_first else None
-
-    def _may_replace(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
-        """Check whether ``finding`` may take the place of the incident's confirmed cause, if it has one.
-
-        An effect may outlast its cause, as a queue does, and must not become the cause then.
-        """
-        confirmed = self._confirmed(incident)
-        if confirmed is None or confirmed.finding == finding.digest:
-            return True
-        if finding.check.id == OVERLOADED_HOST:
-            return False
-        if not confirmed.finding:
-            return not may_be_effect(finding) and confirmed.service in (
-                finding.service,
-                *finding.affected,
-            )
-        if confirmed.finding not in active_findings(self._council) and not may_be_effect(finding):
-            return True
-        earlier = self._own[incident.key].get(confirmed.finding)
-        return earlier is not None and may_follow(earlier, finding, self._council.manifest)
+            return CauseIdentified(incident.key, found.service, cause.fault, found.digest)
+        return CauseIdentified(incident.key, cause.service, cause.fault)
 
     def _confirmed(self, incident: IncidentLifecycleState) -> CauseIdentified | None:
         cause = self._council.causes.get(incident.key)

@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection, Iterator
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import FactsRecorded, Hypothesis, IncidentDiagnosed, IncidentKey, Operation
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.incident_evidence import OwnRanking
@@ -57,9 +56,7 @@ class DiagnosisReporter:
         )
         if ranking is None or not self._diagnoser.is_revising(incident):
             return
-        if not (
-            is_new_cause(decision, self._standing_suspects(incident, decision)) and is_failing()
-        ):
+        if not (is_new_cause(decision, self._standing_suspects(incident)) and is_failing()):
             self._new_causes.pop(incident.key, None)
             return
         key, known = leading_key(decision), self._new_causes.get(incident.key)
@@ -88,24 +85,9 @@ class DiagnosisReporter:
             "follow_ups"
         )
 
-    def _standing_suspects(
-        self, incident: IncidentLifecycleState, decision: Decision
-    ) -> list[Hypothesis]:
-        """Return the top suspects since the last revision. A cause from before it is new if it returns.
-
-        There are none while a confirmed cause that has ended hides the leading one from people.
-        """
-        machine = self._machine
-        cause = machine.causes.get(incident.key)
-        shown = cause.confirmed.report if cause is not None and cause.confirmed else None
-        if (
-            shown is not None
-            and shown.finding
-            and shown.finding not in active_findings(machine)
-            and any(it.fault is not shown.fault for it in decision.causes[:1])
-        ):
-            return []
-        first = max(machine.follow_up_of(incident.key).revised, default=0)
+    def _standing_suspects(self, incident: IncidentLifecycleState) -> list[Hypothesis]:
+        """Return the top suspects since the last revision. A cause from before it is new if it returns."""
+        first = max(self._machine.follow_up_of(incident.key).revised, default=0)
         attempts = (it for it in incident.attempts if it.number >= first)
         diagnoses = (it for attempt in attempts for it in attempt.diagnoses.values())
         return [it.hypotheses[0] for it in diagnoses if it.hypotheses]

@@ -91,27 +91,31 @@ def _finding_needs_operator(view: IncidentView, *, is_settled: bool) -> bool:
     return plan is None or is_futile(plan, cause)
 
 
-def _suspect_needs_operator(view: IncidentView) -> bool:
-    diagnosed, machine = view.incident.last_diagnosis, view.machine
+def _leading(view: IncidentView) -> Hypothesis | None:
+    """Return the decision's suspect. Until this attempt has one, that of the last diagnosis stands."""
+    diagnosed = view.incident.last_diagnosis
     if diagnosed is None or not diagnosed.hypotheses:
+        return None
+    decided = hypotheses_of(view.diagnosis()) if view.incident.attempt.diagnoses else ()
+    return (decided or diagnosed.hypotheses)[0]
+
+
+def _suspect_needs_operator(view: IncidentView) -> bool:
+    suspected, machine = _leading(view), view.machine
+    if suspected is None:
         # A finding such as a missed heartbeat says all that is known.
-        return diagnosed is not None and is_about_findings(view.incident)
+        return view.incident.last_diagnosis is not None and is_about_findings(view.incident)
     return needs_escalation(
-        diagnosed.hypotheses[0], view.window, machine.manifest, view.now_ms, machine.law.catalogue
+        suspected, view.window, machine.manifest, view.now_ms, machine.law.catalogue
     )
 
 
 def _wait_for_start(view: IncidentView, stopwatch: Stopwatch, now: Now) -> Wait | None:
     """Return a wait if the suspect is starting or is being deployed, so that it needs no plan yet."""
     incident, window, now_ms = view.incident, view.window, now.unix_ms
-    diagnosed = incident.last_diagnosis
-    if (
-        incident.status is not IncidentStatus.DIAGNOSED
-        or diagnosed is None
-        or not diagnosed.hypotheses
-    ):
+    if incident.status is not IncidentStatus.DIAGNOSED or (leading := _leading(view)) is None:
         return None
-    suspect = diagnosed.hypotheses[0].service
+    suspect = leading.service
     if (
         is_widespread_failure(window, suspect, now_ms)  # That is no start that ends by itself.
         or not restart_block_reason(window, suspect, now_ms)

@@ -20,10 +20,8 @@ from engine.core.types import (
     RemediationPlan,
     Repair,
     RevertChange,
-    ServiceName,
 )
 from engine.diagnosis.hypotheses import CONFIRMED_PERMILLE, hypotheses_of
-from engine.symptoms.finding_anomalies import location_of, signal_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 ACCEPT_PERMILLE = 900
@@ -55,9 +53,7 @@ def _may_plan(view: IncidentView) -> bool:
 def is_pending(view: IncidentView) -> bool:
     """Check whether any remedy expects readings that may justify an action."""
     suspected = _suspected(view)
-    if suspected is None:
-        return _may_plan(view) and workers.is_pending(view)
-    return any(it.is_pending(suspected, view) for it in REMEDIES)
+    return suspected is not None and any(it.is_pending(suspected, view) for it in REMEDIES)
 
 
 def assess(proposed: RemediationPlan, view: IncidentView) -> PlanJudgement:
@@ -134,15 +130,6 @@ def _suspected(view: IncidentView) -> Hypothesis | None:
     decision = view.diagnosis()
     if hypotheses := hypotheses_of(decision):
         return hypotheses[0]
-    if decision.causes:  # A machine has the fault.
-        return Hypothesis(ServiceName(""), decision.causes[0].fault, CONFIRMED_PERMILLE, ())
-    return _threat(view)
-
-
-def _threat(view: IncidentView) -> Hypothesis | None:
-    """Return the fault that an incident's finding predicts, as a filling disk does before anything fails."""
-    manifest, signals = view.machine.manifest, {it.signal for it in view.incident.anomalies}
-    for it in view.window.checks.critical(view.now_ms):
-        if not it.is_traffic and signal_of(it, manifest) in signals:
-            return Hypothesis(location_of(it, manifest), it.check.fault, CONFIRMED_PERMILLE, ())
-    return None
+    # A machine has the fault, or only a symptom is known.
+    first = next(iter(decision.causes), decision.symptom)
+    return Hypothesis(first.service, first.fault, CONFIRMED_PERMILLE, ()) if first else None

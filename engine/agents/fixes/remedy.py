@@ -96,7 +96,7 @@ class Remedy(ABC):
         """Check whether current readings show that the action's target has changed or gone."""
 
     def suspect(self, view: IncidentView) -> Hypothesis | None:
-        """Return a hypothesis of this remedy's own, which is used if the diagnosis names no suspect."""
+        """Return the subject of an action that needs no diagnosis, because the user defined its trigger."""
         return None
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:

@@ -37,10 +37,6 @@ class WorkerRemedy(Remedy):
     actions = (RestartService,)
     requirement = "an idle worker whose queue has stalled for no reason outside it"
 
-    def suspect(self, view: IncidentView) -> Hypothesis | None:
-        """Return the stuck worker, because a stalled queue needs no other diagnosis."""
-        return next((_hypothesis(it.service, view) for it in _restarts(view)), None)
-
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[Repair]:
         """Return the restart of each stuck worker."""
         return list(_restarts(view))
@@ -66,14 +62,8 @@ class WorkerRemedy(Remedy):
 
 def plan(view: IncidentView) -> RemediationPlan | None:
     """Return a plan that restarts the incident's stuck worker, or None."""
-    remedy, machine = WorkerRemedy(), view.machine
-    return first_plan(
-        [remedy],
-        filter(None, [remedy.suspect(view)]),
-        view,
-        machine.manifest,
-        machine.law.catalogue,
-    )
+    stuck, machine = (_hypothesis(it.service, view) for it in _restarts(view)), view.machine
+    return first_plan([WorkerRemedy()], stuck, view, machine.manifest, machine.law.catalogue)
 
 
 def _restarts(view: IncidentView) -> Iterator[RestartService]:

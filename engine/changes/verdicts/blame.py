@@ -4,10 +4,14 @@ import re
 from enum import StrEnum
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from engine.changes.verdicts.ids import Reason
 from engine.core.types import (
     ChangeKind,
     ChangeVerdict,
+    Citation,
+    CitationKind,
     Digest,
     FaultKind,
     Figure,
@@ -29,7 +33,9 @@ SETTINGS_KINDS = frozenset(
     }
 )
 """The kinds of change that alter how a service is configured, and not its code."""
-_CITATION = re.compile(r"change ((?:[0-9a-f]{2}){16,64})")
+_CHANGE_ID = re.compile(r"(?:[0-9a-f]{2}){16,64}")
+_TEXT_PREFIX = "change "
+"""Ledgers before format 5 have no citations, so the id also follows this word in the text."""
 
 
 class Judgement(NamedTuple):
@@ -83,14 +89,24 @@ class Suspicion(NamedTuple):
 def cite_change(service: ServiceName, change: Digest) -> HypothesisEvidence:
     """Return the evidence with which a hypothesis blames a change."""
     signal = SignalId(service, SignalKind.RELEASE)
-    return HypothesisEvidence(signal, BLAME_WEIGHT, f"change {change.hex()}")
+    return HypothesisEvidence(signal, BLAME_WEIGHT, _TEXT_PREFIX + change.hex())
+
+
+def change_evidence(service: ServiceName, change: Digest) -> HypothesisEvidence:
+    """Return the result of ``cite_change`` with the citation that format 5 stores."""
+    return replace(cite_change(service, change), cites=Citation(CitationKind.CHANGE, change.hex()))
 
 
 def cited_change(evidence: HypothesisEvidence) -> Digest | None:
     """Return the id of the change that ``evidence`` blames, or None for other evidence."""
-    found = _CITATION.fullmatch(evidence.template)
-    is_citation = found is not None and evidence.signal.kind is SignalKind.RELEASE
-    return Digest(bytes.fromhex(found[1])) if found and is_citation else None
+    if evidence.signal.kind is not SignalKind.RELEASE:
+        return None
+    if evidence.cites:
+        change = evidence.cites.id if evidence.cites.kind is CitationKind.CHANGE else ""
+    else:
+        text = evidence.template
+        change = text.removeprefix(_TEXT_PREFIX) if text.startswith(_TEXT_PREFIX) else ""
+    return Digest(bytes.fromhex(change)) if _CHANGE_ID.fullmatch(change) else None
 
 
 def blamed_changes(hypothesis: Hypothesis) -> list[Digest]:

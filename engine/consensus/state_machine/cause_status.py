@@ -11,6 +11,8 @@ _SLOWNESS_KINDS = frozenset(
     {FaultKind.SLOW, FaultKind.HANG, FaultKind.OVERLOADED, FaultKind.UNREACHABLE, FaultKind.BACKLOG}
 )
 OVERLOAD_CHECK = "host.overloaded"
+CONFIRMED_PERMILLE = 990
+_SUCCESSOR_PERMILLE = 800
 
 
 class CauseStatus(StrEnum):
@@ -35,6 +37,15 @@ class IncidentCause(NamedTuple):
     hypothesis: Hypothesis | None = None
     """The diagnosis of ``service`` with its evidence. For a machine, that of the service that it affects."""
 
+    @property
+    def suspect(self) -> Hypothesis | None:
+        """The cause as a hypothesis, even if no diagnosis has named the confirmed service or fault."""
+        known = self.hypothesis
+        if not self.service or self.fault is None or (known and known.kind is self.fault):
+            return known
+        evidence = known.evidence if known else ()
+        return Hypothesis(self.service, self.fault, CONFIRMED_PERMILLE, evidence)
+
 
 def is_specific(hypothesis: Hypothesis) -> bool:
     """Check whether ``hypothesis`` names a fault that a slow host does not produce by itself."""
@@ -44,21 +55,15 @@ def is_specific(hypothesis: Hypothesis) -> bool:
 
 
 def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> IncidentCause:
-    """Return the confirmed cause of ``incident``, or else the suspect of its last conclusive diagnosis.
-
-    An overloaded host never replaces a more specific suspect.
-    """
+    """Return the confirmed cause of ``incident``, or else the suspect of its last conclusive diagnosis."""
     diagnosed = incident.last_conclusive_diagnosis
     top = diagnosed.hypotheses[0] if diagnosed is not None else None
     cause = state.causes.get(incident.key)
-    finding = cause.confirmed.finding if cause is not None and cause.confirmed is not None else None
-    is_displaced = (
-        finding is not None
-        and finding.check == OVERLOAD_CHECK
-        and top is not None
-        and is_specific(top)
-    )
-    if cause is not None and cause.confirmed is not None and not is_displaced:
+    if (
+        cause is not None
+        and cause.confirmed is not None
+        and not (top and _displaces(top, cause.confirmed.report.service, cause.confirmed.finding))
+    ):
         report = cause.confirmed.report
         same = top if top is not None and report.service in ("", top.service) else None
         return IncidentCause(
@@ -67,3 +72,17 @@ def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> Inc
     if top is None:
         return IncidentCause(CauseStatus.UNKNOWN)
     return IncidentCause(CauseStatus.SUSPECTED, top.service, top.kind, hypothesis=top)
+
+
+def _displaces(suspect: Hypothesis, service: ServiceName, finding: Finding | None) -> bool:
+    """Check whether ``suspect`` comes before the cause that was confirmed in ``service``."""
+    if finding is not None:
+        return finding.check == OVERLOAD_CHECK and is_specific(suspect)
+    # A dead process is confirmed only while it is the top suspect, so any other suspect is newer.
+    # Logged errors can be its aftermath, and replace it only through a revision.
+    return (
+        suspect.service != service
+        and suspect.kind is not FaultKind.ERRORS
+        and is_specific(suspect)
+        and suspect.probability_permille >= _SUCCESSOR_PERMILLE
+    )

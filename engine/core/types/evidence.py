@@ -45,6 +45,8 @@ class CitationKind(StrEnum):
     """The kind of an orchestrator's finding."""
     STOP = "stop"
     """Somebody stopped the service. There is no id."""
+    CHANGE = "change"
+    """The id of a blamed change, in hexadecimal."""
 
 
 class Citation(Grown, frozen=True):

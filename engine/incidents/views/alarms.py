@@ -18,13 +18,14 @@ from engine.consensus.cluster.findings import (
     remedy_for_finding,
 )
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
 from engine.diagnosis.citations import cited_finding
 from engine.incidents.views.blockers import blocking_reason, not_done_because
-from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
+from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix, proposal_to_show
 from engine.incidents.views.failed_restarts import failed_restart_advice
 from engine.incidents.views.first_step import NOT_FOUND, NOTHING_LEFT, with_first_step
 from engine.incidents.views.manual_status import manual_advice
@@ -97,20 +98,23 @@ def escalation_alarms(
                 "the policy for this service is observe-only",
                 describe_proposed_fix(incident, council, resources),
             )
-            alarms.append(_with_plan(incident, "handed-over", why, f"Incident Commander {remedy}"))
+            alarms.append(
+                _with_plan(incident, council, "handed-over", why, f"Incident Commander {remedy}")
+            )
         if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
             # Page for the approval, since nobody watches the console all night.
             remedy = (
                 f"Incident Commander {describe_proposed_fix(incident, council, resources)}; "
                 f"to approve, run {COMMAND} console and press a"
             )
-            alarms.append(_with_plan(incident, "asks", "approval required", remedy))
+            alarms.append(_with_plan(incident, council, "asks", "approval required", remedy))
         if incident.status is not IncidentStatus.HANDED_OVER:
             continue
+        blocker = blocking_reason(incident, council)
         alarm = EscalationAlarm(
             id=incident.key,
             kind="handed-over",
-            why=blocking_reason(incident, council) or NOTHING_LEFT,
+            why=blocker or NOTHING_LEFT,
             incident=incident.key,
             attempts=_planned(incident),
         )
@@ -121,8 +125,8 @@ def escalation_alarms(
         if confirmed is not None and confirmed.finding is not None:
             alarms.append(_with_confirmed_cause(alarm, confirmed, incident))
             continue
-        suspected = _suspected(incident)
-        if suspected is None and alarm.why == NOTHING_LEFT:
+        suspected = incident_cause(council, incident).suspect
+        if suspected is None and not blocker:
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
             alarm = _with_failed_fixes(alarm, incident, suspected, council)
@@ -144,7 +148,8 @@ def freeze_alarms(
     """
     return [
         msgspec.structs.replace(
-            _with_plan(incident, "handed-over", FROZEN, FROZEN_REMEDY), id=f"{incident.key} frozen"
+            _with_plan(incident, council, "handed-over", FROZEN, FROZEN_REMEDY),
+            id=f"{incident.key} frozen",
         )
         for incident in council.open_incidents
         if incident.key not in well and _is_blocked_by_freeze(incident, council)
@@ -170,14 +175,12 @@ def _planned(incident: IncidentLifecycleState) -> int:
     return sum(bool(it.proposals) for it in incident.attempts)
 
 
-def _suspected(incident: IncidentLifecycleState) -> Hypothesis | None:
-    """Return the incident's most recently diagnosed cause, even if a failed fix has ruled it out."""
-    said = [it for attempt in incident.attempts for it in attempt.diagnoses.values()]
-    return next((it.hypotheses[0] for it in reversed(said) if it.hypotheses), None)
-
-
 def _with_plan(
-    incident: IncidentLifecycleState, kind: Literal["handed-over", "asks"], why: str, remedy: str
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    kind: Literal["handed-over", "asks"],
+    why: str,
+    remedy: str,
 ) -> EscalationAlarm:
     """Return an alarm that asks a person to run or approve the swarm's planned fix.
 
@@ -191,10 +194,10 @@ def _with_plan(
         attempts=_planned(incident),
         remedy=remedy,
     )
-    diagnosed = incident.last_diagnosis
-    if diagnosed is None or not diagnosed.hypotheses:
+    if (best := incident_cause(machine, incident).suspect) is None:
         return alarm
-    best = diagnosed.hypotheses[0]
+    if (proposal := proposal_to_show(incident, machine)) is not None:
+        best = proposal.plan.hypothesis  # The agents voted on this cause.
     return msgspec.structs.replace(
         alarm,
         service=best.service,

@@ -114,7 +114,6 @@ def describe_proposed_fix(
     if proposal is None:
         return ""
     sure = f"{proposal.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents agree"
-    diagnosis = incident.last_diagnosis
-    if diagnosis is not None and diagnosis.hypotheses:
-        sure += f", {hypothesis_in_words(diagnosis.hypotheses[0])}"
+    if incident.last_conclusive_diagnosis is not None:
+        sure += f", {hypothesis_in_words(proposal.plan.hypothesis)}"
     return f"would {describe_plan_commands(proposal.plan, resources, council.manifest)} ({sure})"

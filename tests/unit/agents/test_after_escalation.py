@@ -179,3 +179,16 @@ def test_the_explanation_names_what_was_ruled_out_and_why():
         in text
     )
     assert text.count("diagnoses") == 1
+
+
+def test_a_process_that_is_back_is_not_blamed_for_the_next_crash():
+    site = Site()
+    site.fail_users()
+    site.kill(DB)
+    site.run(12)
+    assert incident_cause(site.council, site.incidents[0])[:2] == ("confirmed", DB)
+    site.fixed.add(DB)
+    site.restart(DB)
+    site.kill(WEB)
+    site.run(120, 2)
+    assert incident_cause(site.council, site.incidents[0]).suspect.service == WEB

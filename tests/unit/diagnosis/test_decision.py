@@ -5,10 +5,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.verdicts.blame import Standing, Suspicion
+from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence, cited_change
 from engine.changes.verdicts.rules import Judgement
 from engine.checks.registry import CHECKS
+from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause
 from engine.core.types import (
+    CauseIdentified,
     ChangeKind,
     FaultKind,
     Finding,
@@ -29,6 +31,8 @@ from engine.diagnosis.incident_evidence import (
     SuspectEvidence,
 )
 from engine.diagnosis.model import WAIT_TEXTS, Mechanism, Strength, WaitReason
+from engine.diagnosis.records import candidate_records
+from engine.diagnosis.resource_kinds import known_evidence, known_hypotheses
 from engine.diagnosis.revision import is_new_cause
 from engine.diagnosis.rules import RULES
 from engine.telemetry.check_results import TrackedFinding
@@ -259,3 +263,61 @@ def test_a_confirmed_cause_elsewhere_ends_the_wait_for_a_verdict():
 )
 def test_only_a_well_founded_new_cause_revises_a_diagnosis(given, earlier, is_new):
     assert is_new_cause(decide(given), earlier) is is_new
+
+
+def test_a_symptom_is_offered_and_recorded_only_if_there_is_no_cause():
+    stall = finding("queue.unconsumed", REDIS)
+    given = evidence(stall, symptom_findings=frozenset({stall.digest}))
+    decision = decide(given)
+    assert (decision.causes, decision.confirmed, decision.symptom.finding) == ((), None, stall)
+    [record] = candidate_records("a#1", decision, NOW)
+    assert "queue.unconsumed" in repr(record)
+    assert decide(replace(given, agreed=(THROWS,))).symptom is None
+    assert decide(evidence(stall)).symptom is None
+
+
+@pytest.mark.parametrize(
+    ("earlier", "current", "expected"),
+    [
+        (LOCK, [CONNECTIONS], None),
+        (LOCK, [OVERLOAD], None),
+        (LOCK, [finding("redis.memory", REDIS)], "redis.memory"),
+        (CONNECTIONS, [CONNECTIONS, LOCK], "database.blocked"),
+    ],
+)
+def test_a_confirmed_cause_is_replaced_by_its_origin_or_successor_but_not_its_effect(
+    earlier, current, expected
+):
+    report = CauseIdentified("a#1", earlier.service, earlier.check.fault, earlier.digest)
+    given = evidence(*current, confirmed=report, has_confirmed_ended=earlier not in current)
+    confirmed = decide(given).confirmed
+    assert (confirmed and confirmed.cause) == expected
+
+
+@pytest.mark.parametrize("version", [4, 5])
+def test_a_blamed_change_is_read_back_from_each_format(version):
+    [stored] = known_evidence([change_evidence(WEB, bytes(32))], version)
+    assert cited_change(stored) == bytes(32)
+    given = evidence(deployments=(deployment(),), agreed=(SLOW,))
+    once = hypotheses_of(decide(given))
+    assert hypotheses_of(decide(replace(given, agreed=known_hypotheses(once, version)))) == once
+
+
+def test_the_citation_of_a_change_counts_and_not_its_text():
+    cited = change_evidence(WEB, bytes(32))
+    assert cited_change(replace(cited, template="reworded")) == bytes(32)
+    assert cited_change(replace(cited, cites=replace(cited.cites, id="no id"))) is None
+
+
+def test_the_suspect_that_people_see_is_the_confirmed_cause():
+    locked = IncidentCause(CauseStatus.CONFIRMED, DB, FaultKind.LOCKED)
+    for cause in (locked, locked._replace(hypothesis=suspect(DB, FaultKind.SLOW))):
+        assert (cause.suspect.service, cause.suspect.kind) == (DB, FaultKind.LOCKED)
+    assert IncidentCause(CauseStatus.UNKNOWN).suspect is None
+
+
+def test_errors_elsewhere_revise_a_confirmed_crash_only_after_the_process_is_back():
+    crash = CauseIdentified("a#1", DB, FaultKind.CRASH)
+    for state, is_new in ((DEAD, False), (ServiceEvidence(), True)):
+        decision = decide(evidence(confirmed=crash, agreed=(THROWS,), services={DB: state}))
+        assert is_new_cause(decision, [THROWS]) is is_new
