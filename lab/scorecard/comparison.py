@@ -151,7 +151,7 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         yield f"Monit wins {scene}: {', '.join(measures)}"
     if not comparison.monit_wins:
         yield "Monit wins no scenario."
-    yield "The scorecard approves Incident Commander's requests at once. A person would take longer."
+    yield "The scorecard approves Incident Commander's requests after 2 s. A person would take longer."
 
 
 def _cells(impact: Impact | None, *, is_fault: bool) -> tuple[str, ...]:

@@ -35,6 +35,8 @@ from lab.soak import shell
 MAIN = (sys.executable, str(CHECKOUT / "main.py"))
 COMMAND_TIMEOUT_S = 300.0
 APPROVAL_POLL_S = 0.5
+APPROVE_AFTER_S = 2.0
+"""A quicker approval can overtake its request, which is then never sent and cannot be scored."""
 APPROVE_AGAIN_S = 5.0
 STREAM_HZ = 2
 PAGER_PATH = "/ntfy/"
@@ -218,16 +220,16 @@ class Product:
         return [it for it in self._open_rows() if not self.observations.is_known_problem(it.key)]
 
     async def _approve(self) -> None:
-        sent_at: dict[DisplayedPlan, float] = {}
+        due_at: dict[DisplayedPlan, float] = {}
         while True:
             await asyncio.sleep(APPROVAL_POLL_S)
             now = time.time()
-            sent_at = {shown: at for shown, at in sent_at.items() if now - at < APPROVE_AGAIN_S}
-            for row in self._open_rows():
-                if row.needs_approval and (shown := DisplayedPlan.of(row)) not in sent_at:
-                    with suppress(NotConnected):  # The next round tries again.
-                        await self._link.send(self._place.operator().approve(shown, _now_ms()))
-                        sent_at[shown] = now
+            waiting = (DisplayedPlan.of(it) for it in self._open_rows() if it.needs_approval)
+            due_at = {it: due_at.get(it, now + APPROVE_AFTER_S) for it in waiting}
+            for shown in [it for it, at in due_at.items() if at <= now]:
+                with suppress(NotConnected):  # The next round tries again.
+                    await self._link.send(self._place.operator().approve(shown, _now_ms()))
+                    due_at[shown] = now + APPROVE_AGAIN_S
 
     def _on_event(self, event: LinkEvent) -> None:
         if isinstance(event, StateReceived):
