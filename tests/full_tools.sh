@@ -11,7 +11,7 @@ fail() { echo "make test-full: $*" >&2; exit 1; }
 missing() { for it in "$@"; do command -v "${it%=*}" >/dev/null || echo "${it#*=}"; done; }
 
 debian=$(missing dockerd=docker.io containerd runc systemctl=systemd pkcheck=polkitd ip=iproute2 iptables \
-  mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light victoria-metrics chromium \
+  mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light apache2=apache2-bin victoria-metrics chromium \
   git git-lfs sqlite3 setfacl=acl logrotate mkfs.btrfs=btrfs-progs node=nodejs jcmd=default-jdk-headless "$@")
 if [ -n "$debian" ]; then
   command -v apt-get >/dev/null || fail "install these packages first:" $debian

@@ -85,7 +85,11 @@ _NOT_PRODUCTION = re.compile(
     r"(?:^|_)(?:stag(?:e|ing)|stg|dev|develop|development|test(?:ing)?|qa|uat|sandbox|preview|review"
     r"|integration|acceptance|(?:pre|non)_?prod(?:uction)?)\d*(?:_|$)"
 )
-_NEVER_DEPLOYED = frozenset({"skipped", "queued", "pending", "waiting", "blocked", "rejected"})
+_NEVER_DEPLOYED = frozenset({
+    "skipped", "queued", "pending", "waiting", "blocked", "rejected", "canceled", "cancelled",
+    "aborted", "declined", "scheduled", "not_built", "not_deployed", "not_started",
+})  # fmt: skip
+"""A failed deployment is not among these, because it may have reached some replicas."""
 _CLOCK_ONLY = re.compile(
     r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?(?: [a-z+-][\w/+:-]*)?", re.IGNORECASE
 )
@@ -181,9 +185,9 @@ def _production_rows(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
 
 
 def _is_unreleased(row: Row) -> bool:
-    status = _normalize_name(_cell_text(_first(row, ("status", "state"))))
+    columns = ("status", "state", "result", "conclusion", "outcome", "deployment_status")
     return (
-        status in _NEVER_DEPLOYED
+        any(_normalize_name(_cell_text(row.get(it, ""))) in _NEVER_DEPLOYED for it in columns)
         or _cell_text(_first(row, ("draft", "is_draft"))).lower() == "true"
     )
 

@@ -7,6 +7,8 @@ import msgspec
 from engine.checks.fix_readings import CertificateFix, Cleanup
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
+from engine.topology.health import ExternalHealth, SiteHealth
+from engine.topology.model import SystemMap
 
 MAX_FINDINGS = 128
 """Maximum number of findings in one machine's report. The least severe ones are dropped."""
@@ -209,6 +211,10 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     usage: HostUsage = HostUsage()
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
+    system_map: SystemMap | None = None
+    """The map of this machine, once it has been read."""
+    sites: tuple[SiteHealth, ...] = ()
+    externals: tuple[ExternalHealth, ...] = ()
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.changes.host.launch import HostService
 from engine.changes.observer import Observer
 from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.packages import PackageObserver
@@ -26,9 +27,14 @@ def host_observers(
         for name, binding in bindings.items()
         if (service := host_service(binding, config.files.get(name, ())))
     }
-    if services:
+    unmanaged = {
+        name: HostService(files=files, discover=False)
+        for name, files in config.files.items()
+        if name not in bindings
+    }
+    if services or unmanaged:
         max_bytes = config.max_programs_mb << 20
         copies = ProgramCopies(saved_states / "programs", max_bytes) if saved_states else None
-        yield HostObserver(services, copies=copies)
+        yield HostObserver(services | unmanaged, copies=copies)
     if services and config.discover:
         yield PackageObserver(services)

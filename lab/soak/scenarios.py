@@ -1,5 +1,6 @@
 """Soak test scenarios: custom ones from a file and built-in ones for every fleet. No I/O."""
 
+import re
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Annotated
@@ -15,7 +16,8 @@ from engine.core.types import RuntimeParameterKind
 from engine.remediation.resources.bindings import on_this_machine
 from engine.telemetry.adapters.synthetic_probe import entry_service
 
-Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,39}\Z")]
+_NAME = r"^[a-z0-9][a-z0-9_-]{0,39}\Z"
+Name = Annotated[str, msgspec.Meta(pattern=_NAME)]
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
 Line = Annotated[str, msgspec.Meta(max_length=4_000)]
 LASTS_S = 120.0
@@ -31,7 +33,7 @@ REPAIRS = frozenset(
 class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
     """A soak test scenario and the response that is expected from the swarm."""
 
-    name: Name
+    name: str
     about: str = ""
     """A short description for display."""
     quiet: bool = False
@@ -75,6 +77,11 @@ class CustomSoakScenario(SoakScenario, frozen=True, kw_only=True, forbid_unknown
 
     def __post_init__(self) -> None:
         """Reject scenarios whose expectations are missing, contradictory or unknown."""
+        if not re.match(_NAME, self.name):
+            raise ValueError(
+                f"the name {self.name[:60]!r} must have 1 to 40 lower-case letters, digits, hyphens "
+                "or underscores, and start with a letter or a digit, as in nightly-dump"
+            )
         if self.quiet or self.planned:
             if self.blamed or self.remedies:
                 raise ValueError(

@@ -25,7 +25,7 @@ REMADE = {
     "engine.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
 }
 """Calls of the first release that the second took otherwise: nothing can fit both."""
-REUSED_PACKAGES = {"engine.assistant", "engine.diagnosis"}
+REUSED_PACKAGES = {"engine.assistant", "engine.diagnosis", "engine.topology"}
 """Names of moved packages that are in use again. Each of their released modules has its own row."""
 
 

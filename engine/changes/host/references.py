@@ -27,6 +27,9 @@ _NOT_SETTINGS = re.compile(
     r"|dpkg-\w+|ucf-\w+|rpm\w+|example|sample|dist))$|/nodes(?:-\d+)?\.conf$"
 )
 """Data, logs, caches, editors' copies and files that the system or a server rewrites by itself."""
+_COPY_SUFFIX = re.compile(
+    r"(?:~|\.(?:bak|old|orig|save|dpkg-\w+|ucf-\w+|rpm\w+|example|sample|dist))$"
+)
 _FILE_OPTION = re.compile(
     r"(?i)-[cf]|-[\w.-]*(?:conf|config|configuration|settings|ini)(?:.?file)?"
 )
@@ -95,6 +98,11 @@ def has_settings_suffix(path: str) -> bool:
 def may_be_settings(path: str) -> bool:
     """Check that a path is not that of data, a log, a cache or a copy."""
     return _NOT_SETTINGS.search(path) is None
+
+
+def may_be_included(path: str) -> bool:
+    """Check whether a file that an ``include`` matches is settings. The server also loads a copy."""
+    return may_be_settings(_COPY_SUFFIX.sub("", path))
 
 
 def is_variables_file(path: str) -> bool:

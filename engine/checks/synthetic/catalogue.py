@@ -5,6 +5,7 @@ from engine.checks.synthetic import certificates, flows, heartbeats, probes
 
 CHECKS: tuple[Check, ...] = (
     *certificates.CHECKS,
+    certificates.WRONG_NAME,
     *flows.CHECKS,
     *heartbeats.CHECKS,
     *probes.CHECKS,

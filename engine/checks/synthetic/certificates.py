@@ -1,4 +1,4 @@
-"""The checks of the time left on TLS certificates. No I/O."""
+"""The checks of the names and the time left on TLS certificates. No I/O."""
 
 import shlex
 from collections.abc import Iterable, Sequence
@@ -45,6 +45,17 @@ EXPIRED = Check(
     cause="certificate-expired",
 )
 CHECKS = (EXPIRING, EXPIRED)
+"""The checks of the time left, which a renewal fixes."""
+WRONG_NAME = Check(
+    id="certificate.wrong_name",
+    title="A site presents a TLS certificate for another name",
+    why="Browsers refuse to connect, unless another proxy presents a valid certificate to them.",
+    condition="The finding is a warning if the certificate does not cover a host name that is in "
+    "the configuration of nginx or Apache, or in `[[checks.certificate]]`.",
+    unit="",
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.REFUSED,
+)
 
 
 class Certificate(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,6 +72,10 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
     names: tuple[str, ...] = ()
     """All host names and addresses for which the certificate is valid."""
     pem: str = ""
+
+    def covers(self, host: str) -> bool:
+        """Check whether the certificate is valid for a host name. A wildcard stands for one label."""
+        return host in self.names or f"*.{host.partition('.')[2]}" in self.names
 
     def severity(self, now_ms: int) -> FindingSeverity:
         """Return how urgently the certificate must be renewed. INFO means that no renewal is needed yet."""
@@ -84,6 +99,12 @@ class TlsEndpoint(msgspec.Struct, frozen=True, kw_only=True):
     """A process in whose network namespace ``host`` is valid. 0 for this process's namespace."""
     is_discovered: bool = False
     """Whether the port was only found listening, so that no setting shows that it has users."""
+    is_site: bool = False
+    """Whether clients expect a certificate for ``server_name``."""
+
+    def rejects(self, leaf: Certificate) -> bool:
+        """Check whether the site's clients refuse ``leaf`` because of its names."""
+        return self.is_site and not leaf.covers(self.server_name)
 
     @property
     def address(self) -> str:
@@ -126,9 +147,7 @@ def can_replace(served: Certificate, chain: Sequence[Certificate], now_ms: int) 
         it.not_before_ms <= now_ms and it.severity(now_ms) is not FindingSeverity.CRITICAL
         for it in certification_path(leaf, chain[1:])
     )
-    is_covered = all(
-        it in leaf.names or f"*.{it.partition('.')[2]}" in leaf.names for it in served.names
-    )
+    is_covered = all(map(leaf.covers, served.names))
     # Clients that trust an authority do not trust a self-signed placeholder.
     is_placeholder = leaf.issuer == leaf.subject and served.issuer != served.subject
     return is_valid and is_covered and not is_placeholder and leaf.fingerprint != served.fingerprint
@@ -143,13 +162,15 @@ def may_have_users(leaf: Certificate, now_ms: int, *, was_valid: bool) -> bool:
 
 
 def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[CheckFinding, ...]:
-    """Return one finding for each expired or expiring certificate, however many endpoints present it."""
+    """Return one finding for each wrong name and each certificate that is due, whatever presents it."""
+    served = tuple(served)
     found = [
         _finding(it, certificate, now_ms)
         for it in served
         for certificate in it.chain
         if certificate.severity(now_ms)
     ]
+    found += (_wrong_name(it) for it in served if it.endpoint.rejects(it.chain[0]))
     # The last entry of an identity wins: the worst, and among those the first that was read.
     ranked = sorted(found, key=lambda it: -it.severity)
     return tuple({it.identity: it for it in reversed(ranked)}.values())
@@ -161,16 +182,17 @@ def _finding(served: ServedChain, certificate: Certificate, now_ms: int) -> Chec
     details: tuple[str, ...] = (f"Issuer: {certificate.issuer}",)
     if not served.has_users:
         severity = FindingSeverity.INFO if leaf.issuer == leaf.subject else FindingSeverity.WARNING
-        details += ("This is the port's default certificate. Users may never get it.",)
+        details += (
+            "The site may have no users who verify it."
+            if endpoint.is_site
+            else "This is the port's default certificate. Users may never get it.",
+        )
     details += tuple(filter(None, (served.fix.description if served.fix else "", served.obstacle)))
     subject = f"The certificate of {leaf.name}"
     if certificate != leaf:
         subject = f"The CA certificate {certificate.name} in the chain of {leaf.name}"
     date = f"{datetime.fromtimestamp(max(0, certificate.not_after_ms) // 1_000, UTC):%Y-%m-%d %H:%M} UTC"
     when = f"expired {duration(-left_ms)} ago" if left_ms < 0 else f"expires in {duration(left_ms)}"
-    inside = ("nsenter", "-n", "-t", str(endpoint.network_pid)) if endpoint.network_pid else ()
-    name = ("-servername", endpoint.server_name) if endpoint.server_name else ()
-    connect = shlex.join((*inside, "openssl", "s_client", "-connect", endpoint.address, *name))
     show = "-showcerts </dev/null"
     if certificate == leaf:
         show = "</dev/null | openssl x509 -noout -subject -dates"
@@ -180,8 +202,27 @@ def _finding(served: ServedChain, certificate: Certificate, now_ms: int) -> Chec
         object=CheckedObject("certificate", certificate.name),
         service=served.service,
         summary=f"{subject} at {endpoint.address} {when} ({date}).",
-        next_command=f"{connect} {show}",
+        next_command=f"{_connect_command(endpoint)} {show}",
         value=abs(left_ms) // 1_000,
         details=details,
         certificate_fix=served.fix,
     )
+
+
+def _wrong_name(served: ServedChain) -> CheckFinding:
+    endpoint = served.endpoint
+    return CheckFinding(
+        check=WRONG_NAME.id,
+        severity=FindingSeverity.WARNING,
+        object=CheckedObject("certificate", endpoint.server_name),
+        service=served.service,
+        summary=f"{endpoint.server_name} at {endpoint.address} presents a certificate for "
+        f"{served.chain[0].name}, which browsers reject.",
+        next_command=f"{_connect_command(endpoint)} </dev/null | openssl x509 -noout -ext subjectAltName",
+    )
+
+
+def _connect_command(endpoint: TlsEndpoint) -> str:
+    inside = ("nsenter", "-n", "-t", str(endpoint.network_pid)) if endpoint.network_pid else ()
+    name = ("-servername", endpoint.server_name) if endpoint.server_name else ()
+    return shlex.join((*inside, "openssl", "s_client", "-connect", endpoint.address, *name))

@@ -17,6 +17,7 @@ from engine.checks.synthetic.settings import (
     HeartbeatConfig,
     origin_of,
 )
+from engine.topology.proxy.model import host_names
 
 STATE_DIRECTORY = "synthetic"
 """The name of the state directory in the actuator's directory."""
@@ -54,12 +55,19 @@ def synthetic_collectors(
 ) -> Iterator[Collector]:
     """Yield the collector of certificates, and those of the configured flows and heartbeats."""
     urls = [(it.health_url, inputs.health_hosts.get(it.name, ""), it.name) for it in services]
-    urls += [
-        (f"https://{it.address.removeprefix('https://')}", it.host, it.service)
+    listed = (
+        _endpoint(f"https://{it.address.removeprefix('https://')}", it.host, it.service)
         for it in config.certificate
-    ]
+    )
     yield CertificateCollector(
-        list(filter(None, (_endpoint(*it) for it in urls if it[0].startswith("https://")))),
+        [
+            *filter(None, (_endpoint(*it) for it in urls if it[0].startswith("https://"))),
+            *(
+                msgspec.structs.replace(it, is_site=bool(host_names([it.server_name])))
+                for it in listed
+                if it
+            ),
+        ],
         _endpoint(inputs.probe_url, inputs.probe_host, inputs.entry_service, inputs.probe_ca_file),
         is_site_tls=inputs.probe_url.startswith("https://"),
     )

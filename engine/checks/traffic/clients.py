@@ -11,6 +11,10 @@ MAX_AGENT_CHARS = 256
 MAX_CLIENTS = 100
 """Distinct clients are counted up to this number."""
 
+_PRIVATE = tuple(
+    ipaddress.ip_network(it)
+    for it in ("127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7")
+)
 _ROBOT = re.compile(
     # Our own probes, then crawlers, link previews, health checks, uptime monitors and scanners.
     # HTTP libraries and curl are missing on purpose: they are the users of an API.
@@ -55,6 +59,24 @@ def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address |
     return getattr(address, "ipv4_mapped", None) or address
 
 
+@lru_cache(maxsize=256)
+def _is_private(peer: str) -> bool:
+    address = _parse_address(peer)
+    return peer == "unix" or (address is not None and any(address in it for it in _PRIVATE))
+
+
+def _number_of(client: str) -> int:
+    if ":" in client and (address := _parse_address(client)) is not None:
+        client = address.packed[:8].hex() if address.version == 6 else str(address)
+    return hash(client) & ~1
+
+
+def verified_count(clients: Iterable[int]) -> int:
+    """Count the clients that can justify an action. Claimed ones count as one, and only without others."""
+    distinct = set(clients)
+    return sum(it % 2 == 0 for it in distinct) or min(1, len(distinct))
+
+
 class ClientResolver:
     """Maps a request to a number that stands for its client. The address itself is not kept."""
 
@@ -62,16 +84,24 @@ class ClientResolver:
         self._trusted = [ipaddress.ip_network(it, strict=False) for it in trusted_proxies]
 
     def client_of(self, request: Request) -> int:
-        """Return the client's number. All addresses of one IPv6 /64 network are one client."""
+        """Return the client's number, which is even. All addresses of one IPv6 /64 network are one client."""
         client = request.client[:64]
         if self._trusted and request.forwarded_for:
             # Each proxy appends its peer, so entries left of the first untrusted one may be forged.
             hops = request.forwarded_for.split(",")
             while hops and self._is_trusted(client):
                 client = hops.pop().strip()[:64]
-        if ":" in client and (address := _parse_address(client)) is not None:
-            return hash(address.packed[:8]) if address.version == 6 else hash(str(address))
-        return hash(client)
+        return _number_of(client)
+
+    def claimed_client_of(self, request: Request) -> int:
+        """Like ``client_of``, but return an odd number for the client that an unlisted private proxy names."""
+        if (
+            self._trusted
+            or request.forwarded_for in ("", "-")
+            or not _is_private(request.client[:64])
+        ):
+            return self.client_of(request)
+        return _number_of(request.forwarded_for.rpartition(",")[2].strip()[:64]) + 1
 
     def _is_trusted(self, client: str) -> bool:
         address = _parse_address(client)

@@ -18,6 +18,8 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic.catalogue import CHECKS
+from engine.checks.traffic.coverage import unread_logs
+from engine.checks.traffic.declared_formats import DeclaredLog
 from engine.checks.traffic.findings import (
     ALL_ROUTES,
     SAMPLING,
@@ -25,10 +27,10 @@ from engine.checks.traffic.findings import (
     failed_requests,
     log_findings,
 )
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.formats import Request, span_seconds
 from engine.checks.traffic.monitor import LogMonitor, Reading
 from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
-from engine.checks.traffic.read.files import AccessLogFiles
+from engine.checks.traffic.read.files import BACKLOG_BYTES, AccessLogFiles
 from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.recent import recent_requests
 from engine.checks.traffic.request_samples import LoggedRequest
@@ -40,7 +42,11 @@ from engine.checks.traffic.upstreams import Listener, Upstream, resolve_upstream
 MAX_LINES_PER_RUN = 10_000
 """Lines parsed in one run, shared among the logs that have more than their share."""
 MIN_LINES_PER_LOG = 500
-MAX_LOGS = 64
+MAX_LOGS = 160
+MAX_BACKLOG_BYTES = 32 << 20
+"""The existing lines that are read of all logs of one service."""
+MIN_BACKLOG_S = 900
+"""If the end of a log covers less time, it may lie within an outage, so earlier lines are sampled."""
 ROUTES_SPAN_MS = 60_000
 MAX_ROUTES_PER_SERVICE = 10
 SEARCH_INTERVAL_MS = 30_000
@@ -90,6 +96,13 @@ class _Log:
         self.skipped_ms = -SAMPLING_SHOWN_MS
         self.is_busy = False
         self.has_backlog = False
+        self.sampled_until_ms = 0
+        self.site = ""
+
+    def declare(self, declared: DeclaredLog | None) -> None:
+        self.site = declared.only_site if declared else ""
+        if isinstance(self.source, AccessLogFiles):
+            self.source.declare(declared.parse if declared else None)
 
     @property
     def has_requests(self) -> bool:
@@ -200,7 +213,10 @@ class TrafficCollector(Collector):
                 if not log.has_requests or service not in ("", log.service, *behind.values()):
                     continue
                 complete_since_ms[log.service] = max(
-                    samples.complete_since_ms, log.skipped_ms, complete_since_ms.get(log.service, 0)
+                    samples.complete_since_ms,
+                    log.skipped_ms,
+                    log.sampled_until_ms,
+                    complete_since_ms.get(log.service, 0),
                 )
                 found += [
                     LoggedRequest(log.service, behind.get(it.upstream, ""), it)
@@ -270,6 +286,8 @@ class TrafficCollector(Collector):
         found = find_access_logs(service, named, self._log_files.get(service.name, ()), logs)
         earlier = self._found.get(service.name)
         found.server = found.server or (earlier.server if earlier else "")
+        if found.declared is None and earlier:
+            found.declared = earlier.declared  # A server does not load a broken configuration.
         self._found[service.name] = found
         is_settled = (
             service.pids
@@ -294,7 +312,8 @@ class TrafficCollector(Collector):
             try:
                 if name in logs:
                     logs[name].follow(files)
-                elif len(self._logs) < MAX_LOGS and files[0].identity not in taken:
+                    self._logs[service.name, name].declare((found.declared or {}).get(name))
+                elif files[0].identity not in taken:
                     self._open(service, name, found, context)
             except OSError as error:
                 found.error = f"The access log {name} cannot be read: {error.strerror or error}."
@@ -306,19 +325,30 @@ class TrafficCollector(Collector):
     def _open(
         self, service: ServiceTarget, name: str, found: FoundLogs, context: CheckContext
     ) -> None:
+        if len(self._logs) >= MAX_LOGS:
+            found.skipped.add(name)
+            return
         files, source = found.files[name], AccessLogFiles()
-        try:
-            source.follow(files)
-            requests, written_ms = source.backlog()
-        except OSError:
-            source.close()
-            raise
         command = ["tail", "-n", "200", files[0].path]
         if service.containers and files[0].link != files[0].path:
             command = ["docker", "exec", service.containers[0][:12], *command]
         log = _Log(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )
+        log.declare((found.declared or {}).get(name))
+        tail_bytes = min(BACKLOG_BYTES, MAX_BACKLOG_BYTES // len(found.files))
+        try:
+            source.follow(files)
+            requests, written_ms = source.backlog(tail_bytes)
+            span_s = span_seconds(requests)
+            if span_s < MIN_BACKLOG_S and (earlier := source.samples_before(tail_bytes)):
+                requests, log.sampled_until_ms = (
+                    earlier + requests,
+                    written_ms - int(1_000 * span_s),
+                )
+        except OSError:
+            source.close()
+            raise
         self._logs[service.name, name] = log
         self._replay(log, requests, written_ms, context)
 
@@ -413,6 +443,7 @@ class TrafficCollector(Collector):
             now_ms=now_ms,
             service=log.service,
             command=log.command,
+            site=log.site,
             resolve=partial(self._resolve, log.service),
             is_entry=self._is_entry(log.service),
             restarted_ms=self._last_restart_ms(log.service),
@@ -475,6 +506,14 @@ class TrafficCollector(Collector):
             found = self._found.get(name, FoundLogs())
             logs = [it for it in self._logs.values() if it.service == name]
             streams = [it.source for it in logs if isinstance(it.source, AccessLogStream)]
+            unknown = [
+                path
+                for (owner, path), it in self._logs.items()
+                if owner == name
+                and isinstance(it.source, AccessLogFiles)
+                and it.source.has_unknown_format
+            ]
+            yield from unread_logs(name, unknown, found.skipped, self.checks)
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"

@@ -7,11 +7,11 @@ from math import sqrt
 import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.traffic.clients import MAX_CLIENTS
+from engine.checks.traffic.clients import MAX_CLIENTS, verified_count
 from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
-from engine.checks.traffic.routes import OTHER_ROUTES
+from engine.checks.traffic.routes import OTHER_ROUTES, on_site, without_site
 from engine.checks.traffic.silence import MIN_CLIENTS
 from engine.checks.traffic.upstreams import NO_SERVER, Upstream
 from engine.checks.traffic_readings import FailedRequests
@@ -121,6 +121,8 @@ class LogContext(msgspec.Struct, frozen=True, kw_only=True):
     restarted_ms: int = 0
     """When the service or one that it depends on last started or stopped a process."""
     is_web_server: bool = False
+    site: str = ""
+    """The host name of the only site that writes to the log, if the configuration shows one."""
 
 
 def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
@@ -154,7 +156,7 @@ def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequ
             upstream = rise.by(1)[0][0]
             yield FailedRequests(
                 service=finding.service,
-                name=rise.object.name,
+                name=finding.object.name,
                 status=int(rise.by(2)[0][0]),
                 age_ms=log.now_ms - rise.started_ms,
                 idle_ms=log.now_ms - rise.last_bad_ms,
@@ -339,12 +341,12 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
     return CheckFinding(
         check=check.id,
         severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
-        object=rise.object,
+        object=CheckedObject(rise.object.kind, without_site(rise.object.name)),
         summary=summary,
         next_command=log.command,
         service=log.resolve(rise.by(1)[0][0]).service or log.service,
         value=round(1_000 * rise.share),
-        limit=clients if log.is_entry else min(clients, 1),
+        limit=min(clients, verified_count(outcomes.bad_clients) if log.is_entry else 1),
         details=tuple(details),
     )
 
@@ -358,8 +360,8 @@ def _requests_of(rise: _Rise, log: LogContext) -> str:
         replica = f" ({upstream.replica})" if upstream.replica else ""
         return f"{count} to the replica {name}{replica} of {upstream.service}"
     if name in (ALL_ROUTES, OTHER_ROUTES):
-        return f"{count} to {log.service}"
-    return f"{count} for {name}"
+        return f"{count} to {log.site or log.service}"
+    return f"{count} for {on_site(name, log.site)}"
 
 
 def _error_finding(rise: _Rise, log: LogContext) -> CheckFinding:
@@ -407,11 +409,11 @@ def _unserved(monitor: LogMonitor, log: LogContext) -> Iterator[CheckFinding]:
         yield CheckFinding(
             check=ROUTE_ERRORS.id,
             severity=FindingSeverity.WARNING if clients > 1 else FindingSeverity.INFO,
-            object=CheckedObject("route", name),
-            summary=f"All {series.failed} requests for {name} have failed. "
+            object=CheckedObject("route", without_site(name)),
+            summary=f"All {series.failed} requests for {on_site(name, log.site)} have failed. "
             "No request for this route has been seen to succeed.",
             next_command=log.command,
             service=log.resolve("").service or log.service,
             value=1_000,
-            limit=clients,
+            limit=verified_count(series.unserved_clients),
         )

@@ -5,7 +5,7 @@ fields by position, and never searches a quoted value for them.
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -41,6 +41,8 @@ class Request(msgspec.Struct, gc=False):
     forwarded_for: str = ""
     stamp: str = ""
     """The unparsed time. ``stamp_seconds`` parses it."""
+    site: str = ""
+    """The virtual host, if the log is shared among several."""
 
 
 Parser = Callable[[str], Request | None]
@@ -227,6 +229,13 @@ def _caddy_request(fields: dict[str, Any], stamp: str) -> Request | None:
     return Request(method, target, status, client, agent, duration_ms, stamp=stamp)
 
 
+def request_of_fields(fields: Mapping[str, str]) -> Request | None:
+    """Return the request that the values of nginx's variables describe, or None if some are missing."""
+    # A format without the peer's address has the proxy's header in its place.
+    client = _last_of(fields.get("http_x_forwarded_for", "")) or "-"
+    return _flat_request({"remote_addr": client, **fields})
+
+
 def _flat_request(fields: dict[str, Any]) -> Request | None:
     code = _first_text(fields, _STATUS_KEYS)
     if not (code.isascii() and code.isdigit() and len(code) <= 3):
@@ -311,6 +320,14 @@ def stamp_seconds(stamp: str) -> float | None:
     return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
 
+def span_seconds(requests: Sequence[Request]) -> float:
+    """Return the time between the first and the last request, or 0 if that is unknown."""
+    if len(requests) < 2:
+        return 0
+    first, last = stamp_seconds(requests[0].stamp), stamp_seconds(requests[-1].stamp)
+    return 0 if first is None or last is None else last - first
+
+
 PARSERS: tuple[Parser, ...] = (parse_json, parse_common, parse_haproxy, parse_envoy, parse_uvicorn)
 
 
@@ -323,17 +340,23 @@ class AccessLogParser:
     def __init__(self) -> None:
         self._parser: Parser | None = None
         self._others = 0
+        self.declared: Parser | None = None
+        """The parser of the configured format. Lines from before a reload may have another."""
+        self._has_declared_line = False
 
     @property
     def has_format(self) -> bool:
         """Whether the log has contained an access line."""
-        return self._parser is not None
+        return self._parser is not None or self._has_declared_line
 
     def parse(self, line: bytes) -> Request | None:
         """Return the request in ``line``, or None if it is not an access line of this log."""
         if len(line) > MAX_LINE_BYTES:
             return None
         text = line.decode(errors="replace").rstrip()
+        if self.declared is not None and (request := self.declared(text)) is not None:
+            self._has_declared_line = True
+            return request
         if self._parser is not None and (request := self._parser(text)) is not None:
             self._others = 0
             return request

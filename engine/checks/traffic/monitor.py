@@ -2,19 +2,34 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, islice
 
 import msgspec
 
 from engine.checks.traffic.clients import MAX_CLIENTS, ClientResolver, is_health_path, is_robot
 from engine.checks.traffic.cusum import CusumTest, Episode, Outcomes
-from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request, stamp_seconds
+from engine.checks.traffic.formats import (
+    ABANDONED,
+    PATIENCE_MS,
+    Request,
+    span_seconds,
+    stamp_seconds,
+)
 from engine.checks.traffic.request_samples import RequestSamples
-from engine.checks.traffic.routes import OTHER_ROUTES, UNSERVED_ROUTES, RouteTable, path_of
+from engine.checks.traffic.routes import (
+    OTHER_ROUTES,
+    UNSERVED_ROUTES,
+    RouteTable,
+    is_long_poll,
+    on_site,
+    path_of,
+    without_site,
+)
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.silence import SilenceDetector
 from engine.checks.traffic.statistics import TrafficHistory
+from engine.topology.proxy.model import host_names
 
 ERROR_RISES = (0.15, 0.8)
 """The first alternative finds a lasting rise above about 6 %, and the second a broken route quickly."""
@@ -44,6 +59,10 @@ RARE_REQUESTS = 5
 RARE_IDLE_MS, IDLE_MS = 600_000, 25 * 3_600_000
 """Time without requests after which a route is forgotten, if it is rare or otherwise."""
 MAX_REPLAY_S = 3_600
+MIN_BUFFERED_MS = 30_000
+"""Lines that cover this much time, and arrive together after as long a pause, count at their own times."""
+MAX_SITE_ROUTES = 512
+"""With this many routes in a shared log, further ones are not kept apart by site."""
 UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
@@ -128,7 +147,7 @@ class LogMonitor:
         self._ignored = settings.ignore_paths
         self._slo_ms = slo_ms
         self._first_ms: int | None = None
-        self._expired_ms = self._served_ms = 0
+        self._expired_ms = self._served_ms = self._logged_ms = 0
 
     def add(
         self, now_ms: int, requests: Iterable[Request], weight: float = 1
@@ -137,7 +156,16 @@ class LogMonitor:
 
         If the log was sampled, each request stands for ``weight`` requests.
         """
-        by_upstream = self._add(now_ms, requests, weight)
+        batch, since_ms = list(requests), self._logged_ms
+        by_upstream: dict[str, Reading]
+        if now_ms - since_ms >= MIN_BUFFERED_MS and 1_000 * span_seconds(batch) >= MIN_BUFFERED_MS:
+            by_upstream = defaultdict(Reading)
+            for at_ms, group in _by_second(batch, now_ms):
+                for name, part in self._add(max(since_ms, at_ms), group, weight).items():
+                    _merge(by_upstream[name], part)
+        else:
+            by_upstream = self._add(now_ms, batch, weight)
+        self._logged_ms = now_ms if batch else since_ms
         if count := sum(it.requests for it in by_upstream.values()):
             clients = set[int]()
             for reading in by_upstream.values():
@@ -150,16 +178,10 @@ class LogMonitor:
 
         Lines without a time are skipped.
         """
-        timed, latest_s = list[tuple[int, Request]](), 0
-        for request in requests:
-            if (at_s := stamp_seconds(request.stamp)) is not None:
-                # Some servers log the start of a request, so their times are not in order.
-                latest_s = max(latest_s, int(at_s))
-                timed.append((latest_s, request))
-        for second, group in groupby(timed, key=lambda it: it[0]):
-            if latest_s - second <= MAX_REPLAY_S:
-                at_ms = written_ms - 1_000 * (latest_s - second)
-                self._add(at_ms, (it for _, it in group), 1)
+        for at_ms, group in _by_second(requests, written_ms):
+            if written_ms - at_ms <= 1_000 * MAX_REPLAY_S:
+                self._add(at_ms, group, 1)
+                self._logged_ms = at_ms
 
     def _add(self, now_ms: int, requests: Iterable[Request], weight: float) -> dict[str, Reading]:
         cells = self._count_all(now_ms, requests, weight)
@@ -226,7 +248,8 @@ class LogMonitor:
         Such responses raise no finding, because any client can cause them. Verdicts on changes use them.
         """
         path = path_of(request.target)
-        route = self.routes.get(name := self._table.name_of(request.method, path))
+        name = self._table.name_of(request.method, path)
+        route = self.routes.get(self._route_on(request.site, name))
         if route is None or not route.is_served or is_robot(request.agent):
             return []
         upstream = self.upstreams.get(request.upstream)
@@ -245,16 +268,20 @@ class LogMonitor:
         if self._first_ms is None:
             self._first_ms, self.site = now_ms, Series(now_ms, now_ms)
         is_served = status < ABANDONED
-        route = self._table.route_of(request.method, path, is_served=is_served)
+        name = self._table.route_of(request.method, path, is_served=is_served)
+        route = self._route_on(request.site, name)
         series = self.routes.get(route)
         if series is None:
             series = self.routes[route] = Series(self._first_ms, now_ms, is_route=True)
         upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
-        cell, client = cells[route, upstream], self._clients.client_of(request)
+        cell, client = cells[route, upstream], self._clients.claimed_client_of(request)
         cell.requests += 1
-        is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS
+        is_held = (
+            is_served and duration_ms > MIN_SLOW_MS and is_long_poll(request.target, duration_ms)
+        )
+        is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS and not is_held
         is_long = is_timed and duration_ms > series.slow_limit_ms
-        self.samples.add(now_ms, request, route, upstream, is_slow=is_long)
+        self.samples.add(now_ms, request, name, upstream, is_slow=is_long)
         if is_timed:
             cell.durations_ms.append(duration_ms)
         if is_served:
@@ -282,6 +309,11 @@ class LogMonitor:
         _note_bad(cell.errors, client, (route, upstream, status), _evidence_of(request, series))
         cell.errors.unanswered += status in UNANSWERED_STATUSES
 
+    def _route_on(self, site: str, route: str) -> str:
+        name = on_site(route, site)
+        has_room = len(self.routes) < MAX_SITE_ROUTES
+        return name if name in self.routes or (has_room and host_names([site])) else route
+
     def _upstream_of(self, name: str, first_ms: int, now_ms: int) -> str:
         if not name or name in self.upstreams:
             return name
@@ -302,9 +334,9 @@ class LogMonitor:
             and not any(test.is_alarmed for test in it.tests)
         ]
         if unused:
-            self._table.remove(unused)
             for name in unused:
                 del self.routes[name]
+            self._table.remove({*map(without_site, unused)} - {*map(without_site, self.routes)})
         # Each deployment may bring new addresses, so the oldest make room early.
         idle_ms = RARE_IDLE_MS if len(self.upstreams) > MAX_UPSTREAMS // 2 else IDLE_MS
         self.upstreams = {
@@ -314,8 +346,20 @@ class LogMonitor:
     def unserved_routes(self) -> Iterable[tuple[str, Series]]:
         """Yield the routes for which every request has failed."""
         for name, series in self.routes.items():
-            if not series.is_served and name not in (OTHER_ROUTES, UNSERVED_ROUTES):
+            if not series.is_served and without_site(name) not in (OTHER_ROUTES, UNSERVED_ROUTES):
                 yield name, series
+
+
+def _by_second(requests: Sequence[Request], written_ms: int) -> Iterator[tuple[int, list[Request]]]:
+    """Group requests by their logged times, of which the last is taken to be ``written_ms``."""
+    timed, latest_s = list[tuple[int, Request]](), 0
+    for request in requests:
+        if (at_s := stamp_seconds(request.stamp)) is not None:
+            # Some servers log the start of a request, so their times are not in order.
+            latest_s = max(latest_s, int(at_s))
+            timed.append((latest_s, request))
+    for second, group in groupby(timed, key=lambda it: it[0]):
+        yield written_ms - 1_000 * (latest_s - second), [it for _, it in group]
 
 
 def _evidence_of(request: Request, route: Series) -> float:

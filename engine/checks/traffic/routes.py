@@ -25,6 +25,7 @@ _ASSET = re.compile(r"\.(?:css|m?js|map|png|jpe?g|gif|svg|ico|webp|avif|woff2?|t
 _EXTENSION = re.compile(r"\.(?:json|xml|html?|php|aspx?|jsp|csv|pdf|txt|atom|rss)$")
 _WORD = r"(?:[A-Za-z][a-z]{0,19}(?:[A-Z][a-z]{2,15}){0,3}|[A-Z]{2,5})"
 _NAME = re.compile(rf"[._]?{_WORD}(?:[-_.]{_WORD})?|v\d{{1,2}}(?:\.\d)?|oauth2|s3|2fa|i18n|-")
+_WAIT = re.compile(r"(?i:[?&](?:poll_?)?(?:timeout|wait)\w{0,12})=(\d{1,7})(ms|s|m)?(?:&|$)")
 _SLUG = re.compile(r"[a-z]+(?:[-_][a-z\d]+)+")
 
 
@@ -33,6 +34,26 @@ def path_of(target: str) -> str:
     if not target.startswith("/"):
         target = "/" + target.partition("://")[2].partition("/")[2]
     return target[:MAX_PATH_CHARS].partition("?")[0].partition("#")[0]
+
+
+def on_site(route: str, site: str) -> str:
+    """Return the name of one site's ``route``, such as ``GET /cart on shop.example.org``."""
+    return f"{route} on {site}" if site else route
+
+
+def without_site(route: str) -> str:
+    """Return the name by which findings and settings refer to a route of any site."""
+    return route.partition(" on ")[0]
+
+
+def is_long_poll(target: str, duration_ms: int) -> bool:
+    """Check whether the client asked the server to hold the request for as long as it took."""
+    found = _WAIT.search(target)
+    if found is None:
+        return False
+    wait = int(found[1])
+    unit = found[2] or ("ms" if wait >= 1_000 else "s")
+    return duration_ms <= 1.1 * wait * {"ms": 1, "s": 1_000, "m": 60_000}[unit] + 1_000
 
 
 @lru_cache(maxsize=4_096)

@@ -7,6 +7,7 @@ from enum import IntEnum, StrEnum
 import msgspec
 
 from engine.core.net.host_names import internal_host_label, is_address
+from engine.topology.model import Omission
 
 __all__ = [
     "ANY_MACHINE",
@@ -234,6 +235,8 @@ class DiscoveryResult(msgspec.Struct, frozen=True):
     mend: str = ""
     """A command that fixes what is missing."""
     services: tuple[DiscoveredService, ...] = ()
+    omissions: tuple[Omission, ...] = ()
+    """What the tool runs but is not monitored, with the reason."""
 
 
 class CallEvidence(StrEnum):

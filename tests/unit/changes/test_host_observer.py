@@ -14,6 +14,7 @@ from engine.changes.host.launch import HostService
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader
 from engine.changes.read.host.observer import HostObserver
+from engine.changes.settings import ChangesConfig
 from engine.changes.supervisor_files import replace_section
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.prometheus_metrics import Metrics
@@ -21,6 +22,7 @@ from engine.config.discovery.table import table_lines
 from engine.config.discovery.undo import with_undo
 from engine.core.types import ChangeKind
 from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.server.host_observers import host_observers
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
 
@@ -189,11 +191,15 @@ def test_included_files_stay_watched_after_the_main_file_breaks(machine: Machine
     machine.write("web/nginx.conf", "# include old/*;\nhttp { include sites/*; }\n")
     machine.write("web/old/a", "unused")
     machine.write("web/sites/a", "server { ssl_certificate_key ROOT/a.key; }")
-    machine.write("web/sites/a.bak", "unused")
+    machine.write("web/sites/a.bak", "# The wildcard matches this copy too.")
     machine.write("a.key", "-----BEGIN " + "PRIVATE KEY-----\nhunter2")
     machine.unit("ExecStart=ROOT/bin/nginx -c ROOT/web/nginx.conf -g 'daemon off;'", "ExecReload=x")
     found = machine.read()
-    assert {it for it in found if it.startswith("web/")} == {"web/nginx.conf", "web/sites/a"}
+    assert {it for it in found if it.startswith("web/")} == {
+        "web/nginx.conf",
+        "web/sites/a",
+        "web/sites/a.bak",
+    }
     assert (found["a.key"].format, found["a.key"].restore) == (ContentFormat.SECRET, {})
     assert b"hunter2" not in found["a.key"].content
     machine.write("web/nginx.conf", "broken")
@@ -316,3 +322,9 @@ def test_edited_code_is_listed_at_once_while_something_is_wrong(released: Machin
     released.write("app/current/lib/hotfix.py", "")
     released.skipped_ms = 4_000
     assert "the code in app/current" in released.read(deep=True)
+
+
+def test_listed_files_are_watched_without_an_orchestrator(machine):
+    file = machine.write("shop.ini", "workers = 2\n")
+    [machine.observer] = host_observers(ChangesConfig(files={"shop": (str(file),)}), {})
+    assert list(machine.read()) == ["shop.ini"]

@@ -64,7 +64,7 @@ class ConfigurationSearch:
         """
         pending = [(pattern, use)]
         for current, current_use in pending:
-            for path, found in self._expand(current, current_use):
+            for path, found in self._expand(current, current_use, is_include=current != pattern):
                 if references.is_certificate(path):
                     self.add_certificate(path, found)
                 elif path not in self.files or (self.files[path].chosen_by and not found.chosen_by):
@@ -134,17 +134,21 @@ class ConfigurationSearch:
                     user = controller_of([path], self.observed) if check else None
                     self.add(path, msgspec.structs.replace(use, validate=check, validate_as=user))
 
-    def _expand(self, pattern: str, use: FoundFile) -> Iterable[tuple[str, FoundFile]]:
-        if not pattern or not references.may_be_settings(pattern):
+    def _expand(
+        self, pattern: str, use: FoundFile, *, is_include: bool
+    ) -> Iterable[tuple[str, FoundFile]]:
+        is_wanted = references.may_be_included if is_include else references.may_be_settings
+        if not pattern or not is_wanted(pattern):
             return []
         if os.path.isdir(pattern):  # noqa: PTH112
-            pattern += "/*"
+            # A server that includes a whole directory chooses the files by their suffix.
+            pattern, is_wanted = f"{pattern}/*", references.may_be_settings
         if any(it in pattern for it in "*?["):
             self.wildcard_directories.add(_before_wildcard(pattern))
             use = msgspec.structs.replace(use, is_optional=True)
         elif not self._paths.watch(pattern):
             self._paths.read(pattern)  # This records a file in a directory that may not be entered.
-        return [(it, use) for it in self._paths.glob(pattern) if references.may_be_settings(it)]
+        return [(it, use) for it in self._paths.glob(pattern) if is_wanted(it)]
 
     def _add_file(
         self, path: str, use: FoundFile, bases: Sequence[str]

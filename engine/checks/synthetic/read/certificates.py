@@ -17,10 +17,11 @@ from engine.checks.synthetic.flows import HttpRequest, StepError
 from engine.checks.synthetic.read import tls
 from engine.checks.synthetic.read.certificate_files import Replacement, find_replacement
 from engine.checks.synthetic.read.http import HttpSession, client_context, failure_reason
+from engine.checks.synthetic.read.sites import tls_sites
 from engine.checks.synthetic.settings import origin_of
 from engine.core.net.host_names import is_address
 
-MAX_ENDPOINTS = 64
+MAX_ENDPOINTS = 200
 HEALTHY_MS, DUE_MS, URGENT_MS = 3_600_000, 55_000, 4_000
 """Time between handshakes: normally, while a certificate is due, and for the site in an incident."""
 RESCAN_MS = 600_000
@@ -44,7 +45,7 @@ class CertificateCollector(Collector):
     """Reads each server's certificates once an hour, and more often if there is a reason."""
 
     name = "certificates"
-    checks = tuple(it.id for it in certificates.CHECKS)
+    checks = tuple(it.id for it in (*certificates.CHECKS, certificates.WRONG_NAME))
     interval_s = 10.0
     timeout_s = 90.0
 
@@ -61,6 +62,10 @@ class CertificateCollector(Collector):
         self._redirect_due_ms = 0
         self._listeners: list[TlsEndpoint] = []
         self._denied: list[str] = []
+        self._sites: dict[str, list[TlsEndpoint]] = {}
+        self._unread: dict[str, str] = {}
+        """Why sites may be missing, by service."""
+        self._skipped = 0
         self._scanned_ms = 0
         self._scanned_pids: object = None
         self._readings: dict[TlsEndpoint, _Reading] = {}
@@ -79,7 +84,9 @@ class CertificateCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the certificates of the servers that are due for a check, and return findings for all known ones."""
         self._find_endpoints(context)
-        every = (*filter(None, [self._site]), *self._configured, *self._listeners)
+        sites = (it for own in self._sites.values() for it in own)
+        every = (*filter(None, [self._site]), *self._configured, *self._listeners, *sites)
+        self._skipped = len(every[MAX_ENDPOINTS:])
         self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}
         self._notice_changes(context)
         before = {it: reading.chain for it, reading in self._readings.items()}
@@ -112,6 +119,7 @@ class CertificateCollector(Collector):
         age_ms = abs(context.now_ms - self._scanned_ms)
         if age_ms >= (RESCAN_MS if pids == self._scanned_pids else DUE_MS):
             self._listeners, self._denied = tls.tls_listeners(context.services)
+            self._find_sites(context)
             # A process that is new may not listen yet, so the first scan is repeated soon.
             self._scanned_pids = pids if self._scanned_ms else None
             self._scanned_ms = context.now_ms
@@ -120,6 +128,18 @@ class CertificateCollector(Collector):
             with suppress(StepError):
                 self._site = _https_redirect(self._plain_site)
                 self._redirect_due_ms = context.now_ms + HEALTHY_MS
+
+    def _find_sites(self, context: CheckContext) -> None:
+        earlier, self._sites, self._unread = self._sites, {}, {}
+        for service in (it for it in context.services if it.pids):
+            sites, problems = tls_sites(service)
+            if problems:
+                # The server keeps its sites while its files are broken.
+                sites, self._unread[service.name] = (
+                    sites or earlier.get(service.name, []),
+                    problems[0],
+                )
+            self._sites[service.name] = sites
 
     def _is_due(self, endpoint: TlsEndpoint, context: CheckContext) -> bool:
         reading, now_ms = self._readings[endpoint], context.now_ms
@@ -131,6 +151,8 @@ class CertificateCollector(Collector):
             return True
         if changed_ms is not None and reading.tried_ms < changed_ms <= now_ms:
             return True
+        if endpoint.is_site and (reading.error or any(map(endpoint.rejects, reading.chain[:1]))):
+            return age_ms >= DUE_MS
         if endpoint.is_discovered and not (
             reading.chain
             and certificates.may_have_users(reading.chain[0], now_ms, was_valid=reading.was_valid)
@@ -160,7 +182,11 @@ class CertificateCollector(Collector):
                 reading.chain = ()
             return
         reading.server_name = endpoint.server_name
-        if endpoint.is_discovered and any(it.severity(now_ms) for it in chain):
+        if (
+            endpoint.is_discovered
+            and not endpoint.is_site
+            and any(it.severity(now_ms) for it in chain)
+        ):
             # Clients send a host name, and may get a newer certificate than the default one.
             named = replace(endpoint, server_name=chain[0].name.replace("*", "www"))
             with suppress(OSError, ValueError):
@@ -185,11 +211,12 @@ class CertificateCollector(Collector):
                 service = owners.get(endpoint.port, service) if reading.is_local else service
                 requested.add((service, endpoint.port))
                 requested_chains.add((service, leaf))
-            elif (service, leaf) in requested_chains:
+            elif (service, leaf) in requested_chains and not endpoint.rejects(leaf):
                 continue
             else:
                 has_users = (
-                    (service, endpoint.port) not in requested
+                    (endpoint.is_site or (service, endpoint.port) not in requested)
+                    and not endpoint.rejects(leaf)
                     and (reading.was_valid or context.once)
                     and certificates.may_have_users(
                         leaf, context.now_ms, was_valid=reading.was_valid
@@ -214,6 +241,18 @@ class CertificateCollector(Collector):
                     service=endpoint.service or endpoint.address,
                     error=reading.error,
                 )
+        gaps = {f"sites of {name}": reason for name, reason in self._unread.items()}
+        for it, reading in self._readings.items():
+            if it.is_discovered and it.is_site and not reading.chain:
+                gaps.setdefault(f"sites of {it.service}", f"{it.server_name}: {reading.error}")
+        if self._skipped:
+            gaps["further sites"] = (
+                f"{self._skipped} addresses exceed the limit of {MAX_ENDPOINTS}."
+            )
+        for subject, reason in gaps.items():
+            yield CollectorStatus(
+                name=f"certificates of {subject}", checks=self.checks, service=subject, error=reason
+            )
         for service in sorted(set(self._denied) - {it.service for it in served}):
             yield CollectorStatus(
                 name=f"certificates of {service}",

@@ -178,12 +178,36 @@ class JobFileCollector(Collector):
             with suppress(FileNotFoundError):
                 status = Path(path).stat()
                 modified_ms = status.st_mtime_ns // 1_000_000
-                is_large = stat.S_ISDIR(status.st_mode) or status.st_size >= job.min_bytes
-                if is_large and modified_ms <= context.now_ms + MAX_FUTURE_MS:
+                if modified_ms <= context.now_ms + MAX_FUTURE_MS:
                     files.append((modified_ms, path))
-        finding = heartbeats.file_finding(job, max(files, default=None), context.now_ms)
+        complete = (it for it in sorted(files, reverse=True) if _has_size(it[1], job.min_bytes))
+        finding = heartbeats.file_finding(job, next(complete, None), context.now_ms)
         if finding and len(paths) > MAX_FILES:
             raise CheckUnavailableError(
                 f"More than {MAX_FILES:,} files match {job.files}. Use a narrower pattern."
             )
         return CollectorResult((finding,) if finding else ())
+
+
+def _has_size(path: str, min_bytes: int) -> bool:
+    """Check whether a file, or the files below a directory together, have ``min_bytes``.
+
+    Raises:
+        CheckUnavailableError: The directory has too many entries to tell.
+    """
+    found, size = [Path(path)], 0
+    for index, entry in enumerate(found):
+        if index > MAX_FILES:
+            raise CheckUnavailableError(
+                f"The first {MAX_FILES:,} entries in {path} have less than min_bytes. "
+                "Lower it, or name a file that the job writes last."
+            )
+        with suppress(FileNotFoundError):
+            status = entry.stat(follow_symlinks=index == 0)
+            if stat.S_ISDIR(status.st_mode):
+                found += islice(entry.iterdir(), MAX_FILES + 2 - len(found))
+            elif stat.S_ISREG(status.st_mode):
+                size += status.st_size
+            if size >= min_bytes:
+                return True
+    return False

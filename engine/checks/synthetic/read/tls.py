@@ -33,7 +33,7 @@ MAX_CHAIN = 16
 MAX_CA_FILE_BYTES = 1 << 20
 MAX_LISTENING_PROCESSES = 16
 """How many of a service's processes are searched for listening sockets. Workers inherit theirs."""
-_LOOPBACK_OF_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- compared, not bound
+LOOPBACK_OF_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- compared, not bound
 
 
 def read_chain(endpoint: TlsEndpoint, now_ms: int) -> tuple[tuple[Certificate, ...], str]:
@@ -161,7 +161,7 @@ def _listening_sockets(pid: int) -> dict[int, tuple[str, int]]:
     for listener in read_tcp_sockets(pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS):
         if is_tls_port(listener.local_port):
             host, port = listener.local
-            found[listener.inode] = (_LOOPBACK_OF_WILDCARD.get(host, host), port)
+            found[listener.inode] = (LOOPBACK_OF_WILDCARD.get(host, host), port)
     return found
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.traffic.declared_formats import DeclaredLog, declared_logs
 from engine.checks.traffic.read.files import file_at, is_access_log, log_name
 from engine.checks.traffic.read.processes import (
     WrittenFile,
@@ -14,8 +15,9 @@ from engine.checks.traffic.read.processes import (
     web_server_of,
     written_files,
 )
+from engine.topology.proxy.read import config_of_processes
 
-MAX_LOGS_PER_SERVICE = 32
+MAX_LOGS_PER_SERVICE = 128
 USUAL_DIRECTORIES = {
     "nginx": "/var/log/nginx",
     "apache2": "/var/log/apache2",
@@ -37,6 +39,17 @@ class FoundLogs(msgspec.Struct):
     """A file or directory that may hide an access log and cannot be read."""
     error: str = ""
     """Why a file that the settings name cannot be read."""
+    declared: dict[str, DeclaredLog] | None = None
+    """What the configuration states about each log, by ``log_name``. None if it was not read."""
+    skipped: set[str] = set()
+    """The logs that exceed a limit."""
+
+    def add(self, name: str, file: WrittenFile) -> None:
+        """Add a file of the log ``name``, or record that there is no room for that log."""
+        if len(self.files) >= MAX_LOGS_PER_SERVICE and name not in self.files:
+            self.skipped.add(name)
+        else:
+            self.files.setdefault(name, []).append(file)
 
 
 def find_access_logs(
@@ -69,15 +82,24 @@ def find_access_logs(
             certain.add(file.identity)
         except OSError as error:
             found.error = f"The access log {path} cannot be read: {error.strerror}."
+    if (config := config_of_processes(pids)).hosts:
+        opened = {log_name(it.path): it.path for it in files.values()}
+        # During a rotation, the open file has a suffix that the configuration lacks.
+        found.declared = declared_logs(config, {it: it for it in opened}) | declared_logs(
+            config, opened
+        )
     for file in files.values():
         name = log_name(file.path)
-        if len(found.files) >= MAX_LOGS_PER_SERVICE and name not in found.files:
-            continue
         # A new or freshly rotated access log is still empty.
         is_expected = file.identity in certain or (found.server and "access" in Path(name).name)
         try:
-            if name in known or is_access_log(file) or is_expected:
-                found.files.setdefault(name, []).append(file)
+            if (
+                name in known
+                or is_access_log(file)
+                or is_expected
+                or name in (found.declared or ())
+            ):
+                found.add(name, file)
         except OSError as error:
             if file.identity in certain:
                 found.error = (

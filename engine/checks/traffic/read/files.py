@@ -6,7 +6,7 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
-from engine.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser, Request
+from engine.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser, Parser, Request
 from engine.checks.traffic.read.processes import WrittenFile
 
 MAX_READ_BYTES = 8 << 20
@@ -14,6 +14,9 @@ MAX_READ_BYTES = 8 << 20
 SNIFF_BYTES = 32_768
 BACKLOG_BYTES = 1 << 20
 """The end of an existing log that is read to learn what is normal."""
+SAMPLES = 16
+"""Earlier parts of a busy log that are read too. Each is half as far again from the end as the last."""
+MIN_UNKNOWN_LINES = 20
 
 _ROTATION_SUFFIX = re.compile(r"[-._]\d{4}[-._\dT]{4,}\d|[-.]\d+$")
 
@@ -79,6 +82,17 @@ class OpenFile:
             return file_at(self.file.link).identity != self.file.identity
         return True
 
+    def samples_before(self, tail_bytes: int) -> list[bytes]:
+        """Return some of the lines before the last ``tail_bytes`` that were read, oldest first."""
+        lines, end = list[bytes](), self._offset - tail_bytes
+        for step in range(1, SAMPLES + 1):
+            if end <= 0:
+                break
+            start = max(0, self._offset - int(tail_bytes * 1.5**step))
+            chunk = os.pread(self._descriptor, min(tail_bytes // 32, end - start), start)
+            lines, end = chunk.split(b"\n")[1:-1] + lines, start
+        return lines
+
     def read(self, max_bytes: int = MAX_READ_BYTES) -> tuple[list[bytes], int]:
         """Return the new complete lines in the last ``max_bytes``, and an estimate of those skipped."""
         size = os.fstat(self._descriptor).st_size
@@ -122,6 +136,16 @@ class AccessLogFiles:
         self._retired: list[OpenFile] = []
         """Files that are closed after their last lines have been read."""
         self._parser = AccessLogParser()
+        self._lines = 0
+
+    def declare(self, parser: Parser | None) -> None:
+        """Use the ``parser`` of the configured format before those of the detected ones."""
+        self._parser.declared = parser
+
+    @property
+    def has_unknown_format(self) -> bool:
+        """Whether the log has lines, of which none was understood."""
+        return self._lines >= MIN_UNKNOWN_LINES and not self.has_format
 
     @property
     def has_format(self) -> bool:
@@ -154,11 +178,16 @@ class AccessLogFiles:
         """Stop following deleted files, whose disk space is not freed while they are open."""
         self.follow([it.file for it in self._open.values() if not it.is_deleted])
 
-    def backlog(self) -> tuple[list[Request], int]:
+    def backlog(self, tail_bytes: int = BACKLOG_BYTES) -> tuple[list[Request], int]:
         """Return the requests at the end of the files, and when the last was written."""
         files = sorted(self._open.values(), key=lambda it: it.written_ms)
-        lines = [line for it in files for line in it.read(BACKLOG_BYTES)[0]]
+        lines = [line for it in files for line in it.read(tail_bytes)[0]]
         return self._parse(lines), files[-1].written_ms if files else 0
+
+    def samples_before(self, tail_bytes: int) -> list[Request]:
+        """Return some of the requests that precede those of ``backlog``."""
+        oldest = min(self._open.values(), key=lambda it: it.written_ms, default=None)
+        return self._parse(oldest.samples_before(tail_bytes)) if oldest else []
 
     def read(self, limit: int) -> tuple[list[Request], int]:
         """Return the requests among the newest ``limit`` new lines, and the number of lines skipped."""
@@ -179,4 +208,5 @@ class AccessLogFiles:
         self._open, self._retired = {}, []
 
     def _parse(self, lines: list[bytes]) -> list[Request]:
+        self._lines += len(lines)
         return list(filter(None, map(self._parser.parse, lines)))

@@ -18,7 +18,7 @@ WEB_SERVERS = frozenset(
 )
 MAX_PROCESSES = 8
 """Processes examined for each replica. Workers inherit their logs, so a few are enough."""
-MAX_DESCRIPTORS = 256
+MAX_DESCRIPTORS = 512
 """Descriptors examined in each process. Logs are opened early and have low numbers."""
 MAX_TABLE_LINES = 4_096
 

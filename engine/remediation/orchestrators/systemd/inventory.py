@@ -49,7 +49,7 @@ def _is_user_added(unit: dict[str, str]) -> bool:
     if unit.get("Type") == "oneshot":
         # A one-shot unit that only sets up the machine is not a job to monitor.
         return _is_timed(unit) and not path.startswith(_PACKAGE_UNIT_DIRS)
-    if _is_disabled(unit):
+    if _is_disabled(unit) or _is_one_connection(unit):
         return False
     if not path.startswith(_PACKAGE_UNIT_DIRS):
         return True
@@ -57,6 +57,12 @@ def _is_user_added(unit: dict[str, str]) -> bool:
     stem = name.removesuffix(".service").partition("@")[0]
     words = set(re.split(r"[^a-z]+", stem))
     return stem in _WEB or bool(words & (_WEB | _DATA))
+
+
+def _is_one_connection(unit: dict[str, str]) -> bool:
+    """Check for the instance that a socket with ``Accept=yes`` starts, and numbers, for one client."""
+    numbered = re.fullmatch(r"([^@]+)@\d+(?:-.+)?\.service", unit["Id"])
+    return numbered is not None and f"{numbered[1]}.socket" in unit.get("TriggeredBy", "").split()
 
 
 def _is_timed(unit: dict[str, str]) -> bool:

@@ -136,3 +136,13 @@ def test_root_leaves_the_port_to_an_unprivileged_child_and_restarts_it(receiver)
     wait_until(lambda: not server.is_running)
     receiver.after(0)
     assert receiver.ping() == before
+
+
+def test_a_directory_counts_by_the_size_of_its_files(tmp_path):
+    collector = JobFileCollector(HeartbeatConfig("dump", "1d", files=f"{tmp_path}/*", min_bytes=10))
+    (tmp_path / "monday/tables").mkdir(parents=True)
+    os.utime(tmp_path / "monday", (0, 0))
+    for name in "ab":
+        assert collector.collect(CheckContext(now_ms=0)).findings
+        (tmp_path / "monday/tables" / name).write_text("12345")
+    assert not collector.collect(CheckContext(now_ms=0)).findings

@@ -103,3 +103,9 @@ def test_a_workbook_is_reported_as_such():
         file.writestr("xl/workbook.xml", "".join(map(str, range(1_000))))
     with pytest.raises(Malformed, match="save the sheet as CSV"):
         pages_in(text_of(workbook.getvalue()), NAMES, UTC)
+
+
+def test_a_deployment_that_was_cancelled_is_no_release():
+    rows = [f"2026-05-01 10:33,orders,{it},completed,{it}" for it in ("success", "Cancelled")]
+    table = "\n".join(["time,service,version,status,conclusion", *rows])
+    assert len(changes_in(table, NAMES, UTC).found) == 1

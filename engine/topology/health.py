@@ -1,0 +1,41 @@
+"""The measured health of the sites and external dependencies on a map. No I/O."""
+
+from enum import StrEnum
+
+from engine.topology.model import MapPart
+
+
+class Availability(StrEnum):
+    """Whether a site or an external dependency works."""
+
+    UP = "up"
+    DOWN = "down"
+    UNKNOWN = "unknown"
+
+
+class SiteHealth(MapPart, frozen=True):
+    """The results of one site's probe, and its visitors' recent requests."""
+
+    name: str
+    state: Availability = Availability.UNKNOWN
+    detail: str = ""
+    """The last result, such as ``HTTP 502``, or the reason why there is none."""
+    has_worked: bool = False
+    """Whether a probe has ever succeeded. A site that is down without this is a known problem."""
+    probed_ms: int = 0
+    since_ms: int = 0
+    """When the site entered ``state``."""
+    latency_ms: int | None = None
+    availability_permille: int | None = None
+    """The share of the monitored time in the last 24 hours in which the site was up."""
+    requests: int | None = None
+    """The visitors' requests in the last five minutes. None if no log tells the sites apart."""
+    failed: int = 0
+
+
+class ExternalHealth(MapPart, frozen=True):
+    """What the callers' sockets show about an external dependency."""
+
+    name: str
+    state: Availability = Availability.UNKNOWN
+    detail: str = ""

@@ -1,0 +1,129 @@
+"""The map of a system: its sites, services, hosts and external dependencies. No I/O.
+
+Each machine builds the map of what it runs. ``node`` is empty for the engine's own machine.
+All names, paths and addresses come from monitored systems, and are untrusted text.
+"""
+
+from enum import StrEnum
+
+import msgspec
+
+from engine.topology.proxy.model import Address, RouteKind
+
+
+class Provenance(StrEnum):
+    """How a connection is known."""
+
+    CONFIGURED = "configured"
+    """The caller's own configuration names the callee's address."""
+    OBSERVED = "observed"
+    """The kernel or a trace has shown the connection."""
+    DECLARED = "declared"
+    """The user's settings list it."""
+
+
+class MapPart(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The base of the map's types. Readers ignore the fields that a later release adds."""
+
+
+class Listener(MapPart, frozen=True):
+    """A socket on which a service accepts connections."""
+
+    address: Address
+    pool: str = ""
+    """The PHP-FPM pool whose workers serve it."""
+
+
+class Instance(MapPart, frozen=True):
+    """One running replica of a service."""
+
+    pid: int
+    container: str = ""
+    node: str = ""
+
+
+class Service(MapPart, frozen=True):
+    """A monitored service, under its name in the fleet."""
+
+    name: str
+    kind: str = "http"
+    is_job: bool = False
+    instances: tuple[Instance, ...] = ()
+    listeners: tuple[Listener, ...] = ()
+    """While the service is down, these are the listeners that it had last."""
+    node: str = ""
+
+
+class Route(MapPart, frozen=True):
+    """What serves the requests for some paths of a site."""
+
+    path: str
+    kind: RouteKind
+    upstreams: tuple[Address, ...] = ()
+    callees: tuple[str, ...] = ()
+    """The services and external dependencies at ``upstreams``. Empty if nothing is known there."""
+    directory: str = ""
+
+
+class Site(MapPart, frozen=True):
+    """A web site that a proxy serves."""
+
+    name: str
+    """Its main host name. A site that has none is named ``PROXY:PORT``."""
+    proxy: str
+    host_names: tuple[str, ...] = ()
+    address: Address | None = None
+    """Where the proxy serves the site, in the proxy's network. None if it does not listen there."""
+    is_tls: bool = False
+    routes: tuple[Route, ...] = ()
+    access_logs: tuple[str, ...] = ()
+    error_logs: tuple[str, ...] = ()
+    certificates: tuple[str, ...] = ()
+    node: str = ""
+
+    @property
+    def callees(self) -> tuple[str, ...]:
+        """The services and external dependencies to which the proxy passes the site's requests."""
+        return tuple(dict.fromkeys(name for it in self.routes for name in it.callees))
+
+
+class ExternalDependency(MapPart, frozen=True):
+    """Something that services call and that is not managed. It is never the target of an action."""
+
+    name: str
+    """``HOST:PORT``, with the host name if that is known. No service's name has a colon."""
+    addresses: tuple[Address, ...] = ()
+
+
+class Connection(MapPart, frozen=True):
+    """A service's dependency on another service or on an external dependency."""
+
+    caller: str
+    callee: str
+    known_by: tuple[Provenance, ...]
+
+
+class Host(MapPart, frozen=True):
+    """A machine on which services run."""
+
+    name: str
+    node: str = ""
+
+
+class Omission(MapPart, frozen=True):
+    """Something that was left out of the map, or could not be read."""
+
+    subject: str
+    reason: str
+    """A full sentence, with the remedy if there is one."""
+
+
+class SystemMap(MapPart, frozen=True):
+    """Everything that is known about the structure of a system."""
+
+    hosts: tuple[Host, ...] = ()
+    sites: tuple[Site, ...] = ()
+    services: tuple[Service, ...] = ()
+    externals: tuple[ExternalDependency, ...] = ()
+    connections: tuple[Connection, ...] = ()
+    omissions: tuple[Omission, ...] = ()

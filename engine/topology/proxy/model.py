@@ -1,0 +1,105 @@
+"""The configuration of a reverse proxy, independent of its syntax. No I/O."""
+
+import re
+from collections.abc import Iterable
+from enum import StrEnum
+
+import msgspec
+
+_HOST_NAME = re.compile(r"(?:[a-z\d][a-z\d-]{0,62}\.){1,8}[a-z][a-z\d-]{0,62}")
+
+
+class Address(msgspec.Struct, frozen=True, omit_defaults=True, order=True):
+    """A TCP address, or the path of a Unix socket."""
+
+    host: str = ""
+    """A host name in lower case, or an IP address without brackets."""
+    port: int = 0
+    path: str = ""
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"unix:{self.path}" if self.path else f"{host}:{self.port}"
+
+
+class RouteKind(StrEnum):
+    """What a proxy does with a request."""
+
+    UPSTREAM = "upstream"
+    """It passes the request on, with HTTP, FastCGI, uwsgi, SCGI, AJP or gRPC."""
+    FILES = "files"
+    REDIRECT = "redirect"
+    RESPONSE = "response"
+    """It answers by itself, with a fixed response, a refusal or an embedded application."""
+
+
+class Location(msgspec.Struct, frozen=True):
+    """A rule for some paths of a virtual host."""
+
+    path: str
+    """A literal prefix starts with a slash. Anything else, such as ``~ .php$``, is for display."""
+    kind: RouteKind
+    upstreams: tuple[Address, ...] = ()
+    """The servers, with named groups resolved. Empty if only a request determines them."""
+    directory: str = ""
+    """The directory of the files or scripts."""
+
+
+class Binding(msgspec.Struct, frozen=True):
+    """An address on which a virtual host accepts connections."""
+
+    host: str
+    """Empty for all addresses of the machine."""
+    port: int
+    is_tls: bool = False
+    has_proxy_protocol: bool = False
+    """Whether a client must begin with a header of the PROXY protocol."""
+
+
+class AccessLog(msgspec.Struct, frozen=True):
+    """A file to which a proxy logs requests."""
+
+    path: str
+    """As the configuration gives it. It may be relative."""
+    format: str
+    """The layout of a line, with nginx's variables for all proxies. Empty if it is unknown."""
+
+
+class VirtualHost(msgspec.Struct, frozen=True, kw_only=True):
+    """One ``server`` or ``VirtualHost`` block, with the settings that it inherits."""
+
+    names: tuple[str, ...] = ()
+    """Its literal host names, the main one first. A catch-all has none."""
+    bindings: tuple[Binding, ...] = ()
+    access_logs: tuple[AccessLog, ...] = ()
+    locations: tuple[Location, ...] = ()
+    error_logs: tuple[str, ...] = ()
+    certificates: tuple[str, ...] = ()
+
+
+class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """What the files of one proxy state. The proxy may not have loaded their latest edits."""
+
+    hosts: tuple[VirtualHost, ...] = ()
+    tcp_upstreams: tuple[Address, ...] = ()
+    """The servers to which the proxy passes plain TCP connections."""
+    files: tuple[str, ...] = ()
+    """The main file and all that it includes."""
+    problems: tuple[str, ...] = ()
+    """A sentence for each part that was not read."""
+
+
+def host_names(words: Iterable[str]) -> tuple[str, ...]:
+    """Return the words that are full host names, and not addresses, wildcards or patterns."""
+    return tuple(dict.fromkeys(filter(_HOST_NAME.fullmatch, map(str.lower, words))))
+
+
+def binding_of(address: str, *, is_tls: bool) -> Binding | None:
+    """Parse ``PORT``, ``HOST`` or ``HOST:PORT``. Return None for a Unix socket or an unknown port."""
+    host, _, port = address.rpartition(":")
+    if address.endswith("]") or not (host or port.isdecimal()):
+        host, port = address, "80"
+    if not port.isdecimal() or len(port) > 5:
+        return None
+    is_wildcard = host in ("*", "0.0.0.0", "[::]", "_default_")  # noqa: S104 -- compared, not bound
+    return Binding("" if is_wildcard else host.strip("[]"), int(port), is_tls)
