@@ -1,21 +1,32 @@
 """Parses the configuration of Apache httpd, whose own dumps omit the log formats. No I/O.
 
-Conditional sections such as ``IfModule`` are not evaluated. Those that are not negated apply.
+``IfModule`` and ``IfDefine`` are evaluated. ``IfVersion`` and ``IfFile`` apply unless they are
+negated or ask for an older version. ``.htaccess`` files are not read.
 """
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from engine.core.codec import Malformed
-from engine.topology.proxy.directives import Directive, Include, require_depth
-from engine.topology.proxy.model import AccessLog, VirtualHost, binding_of, host_names
+from engine.topology.proxy.apache_routes import ApacheRoutes
+from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
+from engine.topology.proxy.model import (
+    AccessLog,
+    Binding,
+    ProxyConfig,
+    VirtualHost,
+    binding_of,
+    host_names,
+)
 
 MAX_VARIABLE_CHARS, MAX_VARIABLES_PER_LINE = 256, 8
 _WORD = re.compile(r""""((?:[^"\\]|\\.)*+)"?|'((?:[^'\\]|\\.)*+)'?|(\S+)""")
 _VARIABLE = re.compile(r"\$\{(\w+)\}")
 _FIELD = re.compile(r"%[<>!\d,]*(?:\{([^}]{0,100})\})?[<>]?(\^\w\w|[A-Za-z%])")
 _CONDITIONS = frozenset({"<ifmodule", "<ifdefine", "<ifversion", "<iffile"})
+_BUILT_IN = frozenset({"core", "so", "watchdog", "http", "log_config", "logio", "version", "unixd"})
+_INHERITED = ("customlog", "errorlog", "sslcertificatefile", "remoteipproxyprotocol", "sslengine")
 _FIELDS = {
     "h": "${remote_addr}", "a": "${remote_addr}", "t": "[${time_local}]", "r": "${request}",
     "s": "${status}", "m": "${request_method}", "U": "${uri}", "v": "${server_name}",
@@ -23,35 +34,76 @@ _FIELDS = {
     "ms T": "${duration_ms}", "s T": "${request_time}", "sec t": "${msec}", "msec t": "${msec}",
     "user-agent i": "${http_user_agent}", "host i": "${host}", "c a": "${remote_addr}",
     "x-forwarded-for i": "${http_x_forwarded_for}", "%": "%",
+    "cf-connecting-ip i": "${http_cf_connecting_ip}", "x-real-ip i": "${http_x_real_ip}",
 }  # fmt: skip
 
 
-def virtual_hosts(
-    main_file: str, include: Include, environment: Mapping[str, str], server_root: str
-) -> Iterator[VirtualHost]:
-    """Yield the virtual hosts of the configuration in ``main_file``, or else its main server.
+def parse(source: ConfigSource) -> ProxyConfig:
+    """Return the virtual hosts, and the main server if it has a port of its own.
 
     Raises:
         Malformed: The syntax is invalid.
     """
-    root = Directive("", [], [])
-    _Parser(include, environment, server_root).include(main_file, root, 0)
-    shared, inherited = root.values("logformat"), root.values("customlog")
-    for host in root.blocks("<virtualhost") or [root]:
+    root, parser = Directive("", [], []), _Parser(source)
+    parser.include(source.main_files[0], root, 0)
+    problems = ("Sites that mod_macro defines are not read.",) if root.blocks("use") else ()
+    return ProxyConfig(hosts=tuple(_hosts(root, parser.server_root)), problems=problems)
+
+
+def _hosts(root: Directive, server_root: str) -> Iterator[VirtualHost]:
+    shared, routes = root.values("logformat"), ApacheRoutes(root)
+    inherited = {it: root.values(it) for it in _INHERITED}
+    for host, addresses in _servers(root):
+        own = {it: host.values(it) or inherited[it] for it in _INHERITED}
         formats = {it[-1]: it[0] for it in (*shared, *host.values("logformat"))}
-        names = (
+        words = (
             it for key in ("servername", "serveralias") for each in host.values(key) for it in each
         )
-        is_tls = any(it[0].lower() == "on" for it in host.values("sslengine"))
+        names = host_names(it.rpartition("://")[2].partition(":")[0] for it in words)
+        is_tls, is_proxied = (
+            any(it[0].lower() == "on" for it in own[key])
+            for key in ("sslengine", "remoteipproxyprotocol")
+        )
+        certificates = own["sslcertificatefile"] if is_tls else host.values("sslcertificatefile")
         yield VirtualHost(
-            names=host_names(it.rpartition("://")[2].partition(":")[0] for it in names),
-            bindings=tuple(filter(None, (binding_of(it, is_tls=is_tls) for it in host.arguments))),
+            names=names,
+            bindings=tuple(Binding(it.host, it.port, is_tls, is_proxied) for it in addresses),
             access_logs=tuple(
                 AccessLog(it[0], _log_format(formats.get(it[1], it[1])))
-                for it in host.values("customlog") or inherited
+                for it in own["customlog"]
                 if len(it) > 1
             ),
+            locations=routes.locations(host, names, is_tls=is_tls),
+            error_logs=tuple(
+                posixpath.join(server_root, it[0])
+                for it in own["errorlog"][-1:]
+                if not it[0].startswith(("|", "syslog", "/dev/", "/proc/"))
+            ),
+            certificates=tuple(posixpath.join(server_root, it[0]) for it in certificates),
         )
+
+
+def _servers(root: Directive) -> Iterator[tuple[Directive, list[Binding]]]:
+    listening = [it for each in root.values("listen") if (it := binding_of(each[0], is_tls=False))]
+    hosts, ports = root.blocks("<virtualhost"), set[int]()
+    for host in hosts:
+        addresses = []
+        for word in host.arguments:
+            has_port = word.rpartition(":")[2].isdecimal()
+            addresses += (
+                [word] if has_port else [f"{word.removesuffix(':*')}:{it.port}" for it in listening]
+            )
+        bindings = [it for each in addresses if (it := binding_of(each, is_tls=False))]
+        ports.update(it.port for it in bindings)
+        yield host, bindings
+    # Debian listens on 443 as soon as mod_ssl is enabled, also without a site there.
+    rest = [it for it in listening if it.port not in ports and not (hosts and it.port == 443)]
+    if not hosts or (rest and (root.value("documentroot") or root.value("proxypass"))):
+        yield root, rest
+
+
+def _module(name: str) -> str:
+    return re.sub(r"^(?:mod_)?(?:mpm_)?|(?:_module|\.c)$", "", name)
 
 
 def _log_format(text: str) -> str:
@@ -63,13 +115,16 @@ def _log_format(text: str) -> str:
 
 
 class _Parser:
-    def __init__(self, include: Include, environment: Mapping[str, str], server_root: str) -> None:
-        self._read = include
-        self._variables = dict(environment)
-        self._server_root = server_root
+    def __init__(self, source: ConfigSource) -> None:
+        self._read = source.include
+        self._variables = dict(source.environment)
+        self._defined = set(re.findall(r" -D ?(\S+)", " ".join(source.words)))
+        self._modules: set[str] = set()
+        self._skipped = Directive("", [], [])
+        self.server_root = source.directory or posixpath.dirname(source.main_files[0])
 
     def include(self, pattern: str, parent: Directive, depth: int) -> None:
-        for text in self._read(posixpath.join(self._server_root, pattern)):
+        for text in self._read(posixpath.join(self.server_root, pattern)):
             stack = [parent]
             for line in map(str.strip, re.sub(r"\\\r?\n", "", text).splitlines()):
                 require_depth(depth + len(stack))
@@ -86,20 +141,35 @@ class _Parser:
         )
         return ["".join(it).replace('\\"', '"') for it in _WORD.findall(line)]
 
+    def _holds(self, section: str, condition: str) -> bool:
+        name = condition.removeprefix("!")
+        if section == "<ifdefine":
+            holds = name in self._defined
+        elif section == "<ifmodule" and self._modules:  # A static build loads no modules.
+            holds = _module(name) in self._modules or _module(name) in _BUILT_IN
+        else:
+            holds = not name.startswith("<")
+        return holds == (name == condition)
+
     def _add(self, directive: Directive, stack: list[Directive], depth: int) -> None:
         match directive.name, directive.arguments:
             case name, _ if name.startswith("</"):
                 if len(stack) == 1:
                     raise Malformed("a section is closed that was not opened")
                 stack.pop()
+            case name, _ if stack[-1] is self._skipped:
+                stack += [self._skipped] * name.startswith("<")
             case name, [condition, *_] if name in _CONDITIONS:
-                stack.append(directive if condition.startswith("!") else stack[-1])
+                stack.append(stack[-1] if self._holds(name, condition) else self._skipped)
+            case "loadmodule", [name, _]:
+                self._modules.add(_module(name))
             case "include" | "includeoptional", [pattern]:
                 self.include(pattern, stack[-1], depth + len(stack))
             case "serverroot", [path]:
-                self._server_root = path
-            case "define", [name, value]:
-                self._variables[name] = value
+                self.server_root = path
+            case "define", [name, *values]:
+                self._defined.add(name)
+                self._variables.update((name, it) for it in values)
             case _:
                 stack[-1].children.append(directive)
                 if directive.name.startswith("<"):

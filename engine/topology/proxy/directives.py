@@ -1,6 +1,6 @@
-"""The tree of directives that the parsers of nginx and Apache build. No I/O."""
+"""The tree of directives that the parsers build. No I/O."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
@@ -9,6 +9,17 @@ MAX_DEPTH = 32
 """The limit for blocks and includes within each other."""
 Include = Callable[[str], Iterable[str]]
 """Returns the text of each file that matches an absolute pattern."""
+
+
+class ConfigSource(NamedTuple):
+    """How a proxy was started, and the access to its files."""
+
+    main_files: Sequence[str]
+    include: Include
+    words: Sequence[str]
+    environment: Mapping[str, str]
+    directory: str
+    """The directory at which relative paths start. Empty if it is compiled into the program."""
 
 
 class Directive(NamedTuple):
@@ -25,6 +36,10 @@ class Directive(NamedTuple):
     def values(self, name: str) -> list[list[str]]:
         """Return the arguments of each child with this name that has any."""
         return [it.arguments for it in self.blocks(name) if it.arguments]
+
+    def value(self, name: str) -> str:
+        """Return the first argument of the last child with this name, or an empty string."""
+        return next((it[0] for it in reversed(self.values(name))), "")
 
     def descendants(self) -> Iterator["Directive"]:
         """Yield the directives at any depth below this one."""

@@ -3,6 +3,7 @@
 import errno
 import os
 import posixpath
+import time
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from itertools import islice
@@ -13,6 +14,8 @@ from engine.core.codec import Malformed
 MAX_PATHS, MAX_BYTES = 10_000, 4 << 20
 """The limits for one configuration. A file counts each time that it is included."""
 MAX_LINKS = 40
+CLOCK_TICK_NS = 20_000_000
+"""Two edits within this time can give a file the same timestamp."""
 
 
 class ConfigFiles:
@@ -24,11 +27,32 @@ class ConfigFiles:
         self._paths = self._bytes = 0
         self.read: list[str] = []
         self.problems: list[str] = []
+        self._stamps: dict[str, tuple[int, ...]] = {}
+        self._started_ns = time.time_ns()
+
+    def is_current(self) -> bool:
+        """Check whether all files and directories that were consulted are unchanged."""
+        return all(
+            self._stamp(path) == stamp and abs(stamp[0] - self._started_ns) > CLOCK_TICK_NS
+            for path, stamp in self._stamps.items()
+        )
+
+    def _stamp(self, path: str) -> tuple[int, ...]:
+        try:
+            found = self.resolve(path).stat()
+        except (OSError, ValueError):
+            return (0,)
+        return found.st_ctime_ns, found.st_mtime_ns, found.st_dev, found.st_ino, found.st_size
+
+    def _watch(self, path: str) -> Path:
+        if path not in self._stamps:
+            self._stamps[path] = self._stamp(path)
+        return self.resolve(path)
 
     def is_file(self, path: str) -> bool:
         """Check whether ``path`` is a visible regular file."""
         try:
-            return self._resolve(path).is_file()
+            return self._watch(path).is_file()
         except (OSError, ValueError):
             return False
 
@@ -67,18 +91,18 @@ class ConfigFiles:
         steps = path.split("/")
         for index, step in enumerate(steps):
             if _is_pattern(step):
-                with os.scandir(self._resolve("/".join(steps[:index]))) as entries:
+                with os.scandir(self._watch("/".join(steps[:index]))) as entries:
                     names = [it.name for it in islice(entries, MAX_PATHS)]
                 return [
                     "/".join((*steps[:index], it, *steps[index + 1 :]))
                     for it in names
                     if fnmatchcase(it, step) and not it.startswith(".") and not _is_pattern(it)
                 ]
-        return [posixpath.join(path, "*")] if self._resolve(path).is_dir() else None
+        return [posixpath.join(path, "*")] if self._watch(path).is_dir() else None
 
     def _content(self, path: str) -> bytes:
         # Opening a device or a pipe can have effects, so the type is checked on a mere handle.
-        handle = os.open(self._resolve(path), os.O_PATH | os.O_NOFOLLOW)
+        handle = os.open(self.resolve(path), os.O_PATH | os.O_NOFOLLOW)
         try:
             pinned = Path(f"/proc/self/fd/{handle}")
             if not pinned.is_file():
@@ -89,7 +113,12 @@ class ConfigFiles:
         finally:
             os.close(handle)
 
-    def _resolve(self, path: str) -> Path:
+    def resolve(self, path: str) -> Path:
+        """Return where ``path`` is visible from this process.
+
+        Raises:
+            OSError: The links form a loop, or a directory cannot be searched.
+        """
         current, steps, links = self._root, path.split("/")[::-1], 0
         while steps:
             step = steps.pop()

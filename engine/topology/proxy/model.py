@@ -6,6 +6,13 @@ from enum import StrEnum
 
 import msgspec
 
+MAX_LOCATIONS = 256
+"""The limit for the rules that are read for one virtual host."""
+_AUTHORITY = re.compile(r"(?:\[([\da-f:.]+)\]|([\w.-]*))(?::(\d{1,5}))?", re.ASCII)
+_PORTS = {
+    "": 80, "http": 80, "ws": 80, "h2c": 80, "grpc": 80, "https": 443, "wss": 443, "h2": 443,
+    "grpcs": 443, "ajp": 8009, "fcgi": 8000, "scgi": 4000, "uwsgi": 3031,
+}  # fmt: skip
 _HOST_NAME = re.compile(r"(?:[a-z\d][a-z\d-]{0,62}\.){1,8}[a-z][a-z\d-]{0,62}")
 
 
@@ -94,12 +101,29 @@ def host_names(words: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(_HOST_NAME.fullmatch, map(str.lower, words))))
 
 
-def binding_of(address: str, *, is_tls: bool) -> Binding | None:
+def binding_of(address: str, *, is_tls: bool, has_proxy_protocol: bool = False) -> Binding | None:
     """Parse ``PORT``, ``HOST`` or ``HOST:PORT``. Return None for a Unix socket or an unknown port."""
     host, _, port = address.rpartition(":")
     if address.endswith("]") or not (host or port.isdecimal()):
         host, port = address, "80"
-    if not port.isdecimal() or len(port) > 5:
+    if not port.isdecimal() or len(port) > 5 or int(port) > 65_535:
         return None
     is_wildcard = host in ("*", "0.0.0.0", "[::]", "_default_")  # noqa: S104 -- compared, not bound
-    return Binding("" if is_wildcard else host.strip("[]"), int(port), is_tls)
+    return Binding("" if is_wildcard else host.strip("[]"), int(port), is_tls, has_proxy_protocol)
+
+
+def addresses_of(targets: Iterable[str]) -> tuple[Address, ...]:
+    """Parse URLs, ``HOST:PORT`` and ``unix:PATH``. Leave out the targets that have variables."""
+    return tuple(dict.fromkeys(filter(None, map(_address_of, targets))))
+
+
+def _address_of(target: str) -> Address | None:
+    if socket := re.match(r"(?:\w+://)?unix:([^:|]+)", target):
+        path = re.sub("/+", "/", socket[1])
+        return None if "$" in path or "{" in path else Address(path=path)
+    scheme, rest = target.lower().split("://", 1) if "://" in target else ("", target.lower())
+    found = _AUTHORITY.fullmatch(rest.partition("/")[0].rpartition("@")[2])
+    if not found or not found[0]:
+        return None
+    port = int(found[3] or _PORTS.get(scheme, 0))
+    return Address(found[1] or found[2] or "localhost", port) if 0 < port < 65_536 else None

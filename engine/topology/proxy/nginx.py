@@ -8,8 +8,16 @@ import re
 from collections.abc import Iterator
 
 from engine.core.codec import Malformed
-from engine.topology.proxy.directives import Directive, Include, require_depth
-from engine.topology.proxy.model import AccessLog, Binding, VirtualHost, binding_of, host_names
+from engine.topology.proxy.directives import ConfigSource, Directive, Include, require_depth
+from engine.topology.proxy.model import (
+    AccessLog,
+    Binding,
+    ProxyConfig,
+    VirtualHost,
+    binding_of,
+    host_names,
+)
+from engine.topology.proxy.nginx_routes import locations, servers_at, upstream_groups
 
 COMBINED = (
     '$remote_addr - $remote_user [$time_local] "$request" $status $body_bytes_sent '
@@ -22,44 +30,79 @@ _ESCAPE = re.compile(r"""\\(["'\\trn])""")
 _CONTROLS = {"t": "\t", "r": "\r", "n": "\n"}
 
 
-def virtual_hosts(main_file: str, include: Include) -> Iterator[VirtualHost]:
-    """Yield the HTTP servers of the configuration in ``main_file``.
+def parse(source: ConfigSource) -> ProxyConfig:
+    """Return the HTTP servers and the upstreams of the TCP servers.
 
     Raises:
         Malformed: The syntax is invalid.
     """
-    root, base = Directive("", [], []), posixpath.dirname(main_file)
-    for text in include(main_file):
-        _parse(text, root, lambda it: include(posixpath.join(base, it)), 0)
-    for http in root.blocks("http"):
-        formats = {"combined": COMBINED} | {
-            name: "".join(it for it in parts if not it.startswith("escape="))
-            for name, *parts in http.values("log_format")
-        }
-        servers = http.blocks("server") or [Directive("server", [], [])]
-        # One server's "ssl" applies to all servers on that address.
-        secure = {(it.host, it.port) for each in servers for it in _bindings(each) if it.is_tls}
-        for server in servers:
-            logs = server.values("access_log") or http.values("access_log")
-            logs += (it for inner in server.descendants() for it in inner.values("access_log"))
-            names = (it.removeprefix(".") for each in server.values("server_name") for it in each)
-            yield VirtualHost(
-                names=host_names(names),
-                bindings=tuple(
-                    Binding(it.host, it.port, (it.host, it.port) in secure)
-                    for it in _bindings(server)
-                ),
-                access_logs=tuple(
-                    AccessLog(path, formats.get(options[0], "") if options else COMBINED)
-                    for path, *options in logs
-                    if path != "off"
-                ),
-            )
+    root, base = Directive("", [], []), posixpath.dirname(source.main_files[0])
+    for text in source.include(source.main_files[0]):
+        _parse(text, root, lambda it: source.include(posixpath.join(base, it)), 0)
+    streams = ((it, upstream_groups(it)) for it in root.blocks("stream"))
+    tcp_upstreams = (
+        it
+        for stream, groups in streams
+        for server in stream.blocks("server")
+        if any("udp" not in each for each in server.values("listen"))
+        for it in servers_at(server.value("proxy_pass"), groups)
+    )
+    return ProxyConfig(
+        hosts=tuple(it for http in root.blocks("http")[:1] for it in _hosts(root, http, source)),
+        tcp_upstreams=tuple(dict.fromkeys(tcp_upstreams)),
+    )
+
+
+def _hosts(root: Directive, http: Directive, source: ConfigSource) -> Iterator[VirtualHost]:
+    formats = {"combined": COMBINED} | {
+        name: "".join(it for it in parts if not it.startswith("escape="))
+        for name, *parts in http.values("log_format")
+    }
+    servers = http.blocks("server")
+    # One server's "ssl" or "proxy_protocol" applies to all servers on that address.
+    bindings = [it for each in servers for it in _bindings(each)]
+    secure = {(it.host, it.port) for it in bindings if it.is_tls}
+    proxied = {(it.host, it.port) for it in bindings if it.has_proxy_protocol}
+    access_logs, certificates = http.values("access_log"), http.values("ssl_certificate")
+    error_logs = http.values("error_log") or root.values("error_log")
+    groups, directory = upstream_groups(http), http.value("root")
+    # Without a server, the logs are still declared.
+    for server in servers or [Directive("server", [], [])]:
+        names = (it.removeprefix(".") for each in server.values("server_name") for it in each)
+        addresses = dict.fromkeys((it.host, it.port) for it in _bindings(server) if servers)
+        served = server.values("ssl_certificate") or (
+            [] if secure.isdisjoint(addresses) else certificates
+        )
+        yield VirtualHost(
+            names=host_names(names),
+            bindings=tuple(Binding(*it, it in secure, it in proxied) for it in addresses),
+            access_logs=tuple(
+                AccessLog(path, formats.get(options[0], "") if options else COMBINED)
+                for path, *options in _logs(server, "access_log", access_logs)
+                if path != "off"
+            ),
+            locations=locations(server, groups, directory),
+            error_logs=_files(source.directory, _logs(server, "error_log", error_logs)),
+            certificates=_files(posixpath.dirname(source.main_files[0]), served),
+        )
+
+
+def _logs(server: Directive, name: str, inherited: list[list[str]]) -> list[list[str]]:
+    inner = [it for each in server.descendants() for it in each.values(name)]
+    return (server.values(name) or inherited) + inner
+
+
+def _files(base: str, values: list[list[str]]) -> tuple[str, ...]:
+    paths = (it[0] for it in values if not re.search(r"^stderr$|^/dev/|^\w+:|\$", it[0]))
+    return tuple(dict.fromkeys(posixpath.join(base, it) for it in paths))
 
 
 def _bindings(server: Directive) -> Iterator[Binding]:
     for address, *options in server.values("listen") or [["80"]]:
-        if "quic" not in options and (found := binding_of(address, is_tls="ssl" in options)):
+        found = binding_of(
+            address, is_tls="ssl" in options, has_proxy_protocol="proxy_protocol" in options
+        )
+        if found and "quic" not in options:
             yield found
 
 

@@ -5,9 +5,13 @@ import posixpath
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
+from threading import Lock
+
+from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.topology.proxy import apache, nginx
+from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
 
@@ -26,6 +30,10 @@ _DEFAULT_FILES = {
     "nginx": _NGINX, "openresty": _NGINX[::-1], "apache2": _APACHE, "httpd": _APACHE,
     "/usr/sbin/apach": _APACHE,  # The kernel cuts the name of a process at 15 characters.
 }  # fmt: skip
+MAX_CACHED = 64
+_cache: dict[object, tuple[ConfigFiles, ProxyConfig]] = {}
+"""The least recently used configuration comes first."""
+_cache_lock = Lock()
 
 
 def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
@@ -55,7 +63,28 @@ def read_config(
     program: str, words: Sequence[str], directory: str, environment: Mapping[str, str], root: Path
 ) -> ProxyConfig:
     """Read the files below ``root`` of a ``program`` that was started with ``words`` in ``directory``."""
-    files, options, defaults = ConfigFiles(root), dict(pairwise(words)), _DEFAULT_FILES[program]
+    key = (program, tuple(words), directory, frozenset(environment.items()), root)
+    with _cache_lock:
+        entry = _cache.get(key)
+    if entry is None or not entry[0].is_current():
+        files = ConfigFiles(root)
+        entry = files, _parse(program, words, directory, environment, files)
+    with _cache_lock:
+        _cache.pop(key, None)
+        _cache[key] = entry
+        if len(_cache) > MAX_CACHED:
+            del _cache[next(iter(_cache))]
+    return entry[1]
+
+
+def _parse(
+    program: str,
+    words: Sequence[str],
+    directory: str,
+    environment: Mapping[str, str],
+    files: ConfigFiles,
+) -> ProxyConfig:
+    options, defaults = dict(pairwise(words)), _DEFAULT_FILES[program]
     is_apache = defaults is _APACHE
     prefix, named = (options.get(it, "") for it in (("-d", "-f") if is_apache else ("-p", "-c")))
     base = posixpath.join(directory, prefix)
@@ -64,17 +93,13 @@ def read_config(
         posixpath.join(base, it) for it in ([named] if named else [*in_prefix, *defaults])
     ]
     main_file = next(filter(files.is_file, candidates), candidates[0])
-    server_root = base if prefix else posixpath.dirname(main_file)
+    source = ConfigSource([main_file], files.include, words, environment, base if prefix else "")
     try:
-        hosts = tuple(
-            apache.virtual_hosts(main_file, files.include, environment, server_root)
-            if is_apache
-            else nginx.virtual_hosts(main_file, files.include)
-        )
+        found = apache.parse(source) if is_apache else nginx.parse(source)
     except Malformed as error:
         return ProxyConfig(problems=(f"The configuration {main_file!r} was not read: {error}.",))
-    return ProxyConfig(
-        hosts=hosts, files=tuple(dict.fromkeys(files.read)), problems=tuple(files.problems)
+    return replace(
+        found, files=tuple(dict.fromkeys(files.read)), problems=(*files.problems, *found.problems)
     )
 
 
