@@ -13,6 +13,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.topology.model import SystemMap
 
 
 class CheckUnavailableError(Exception):
@@ -73,6 +74,7 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     """Whether no further run follows. A collector that needs two readings then takes both now."""
     files_of: Callable[[str], ServiceFiles | None] = lambda _: None
     """Returns the files of a service, or None if its changes are not recorded."""
+    system_map: SystemMap = SystemMap()
 
     def service(self, name: str) -> ServiceTarget | None:
         """Return the service with this name, or None if it does not run on this machine."""
