@@ -488,7 +488,8 @@ class AgentPlanner:
         traffic = [it for it in self._findings.findings_of(incident) if it.is_traffic]
         since_ms = now.unix_ms - RECENT_REQUESTS_MS
         return bool(traffic) and not any(
-            bad_requests_since(self._window, it.service, since_ms)[0] for it in traffic
+            it.is_site_outage or bad_requests_since(self._window, it.service, since_ms)[0]
+            for it in traffic
         )
 
     def _elapse(

@@ -13,6 +13,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
 
 
@@ -75,6 +76,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     files_of: Callable[[str], ServiceFiles | None] = lambda _: None
     """Returns the files of a service, or None if its changes are not recorded."""
     system_map: SystemMap = SystemMap()
+    event_marker: int = 0
+    """A number that differs after a change, a new exception or the start of an incident."""
 
     def service(self, name: str) -> ServiceTarget | None:
         """Return the service with this name, or None if it does not run on this machine."""
@@ -93,6 +96,9 @@ class CollectorResult(msgspec.Struct, frozen=True):
     """The part of the machine's usage that this collector measures."""
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
+    system_map: SystemMap | None = None
+    sites: tuple[SiteHealth, ...] = ()
+    externals: tuple[ExternalHealth, ...] = ()
 
 
 class Collector(ABC):
@@ -114,6 +120,8 @@ class Collector(ABC):
     """Time between runs while something is wrong."""
     timeout_s: float = 10.0
     """A run that takes longer is reported as unavailable until it returns."""
+    runs_first: bool = False
+    """Whether a single run of all checks needs this collector's result for the others."""
 
     @abstractmethod
     def collect(self, context: CheckContext) -> CollectorResult:

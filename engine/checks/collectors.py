@@ -6,10 +6,13 @@ from pathlib import Path
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
+from engine.checks.mapping.collectors import MapCollector
 from engine.checks.settings import ChecksConfig
+from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.read.sockets import SocketCollector
+from engine.topology.model import Connection
 
 
 def machine_collectors(
@@ -18,15 +21,29 @@ def machine_collectors(
     credentials_dir: Path | None,
     traffic: TrafficInputs | None = None,
     synthetic: SyntheticInputs | None = None,
+    connections: Sequence[Connection] = (),
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
     ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
+    ``connections`` are the calls that the settings list.
     """
     if config.host:
         yield from host_collectors(config.expendable)
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
+    access_logs = TrafficCollector(config.traffic, traffic)
     if services:
-        yield SocketCollector()
-    yield TrafficCollector(config.traffic, traffic)
+        state_dir, sockets = synthetic.state_dir if synthetic else None, SocketCollector()
+        mapper = MapCollector(connections, state_dir, lambda: sockets.readings)
+        yield from (
+            sockets,
+            mapper,
+            SiteCollector(
+                config.site,
+                state_dir,
+                access_logs if hasattr(access_logs, "site_requests") else None,
+                mapper.sample,
+            ),
+        )
+    yield access_logs

@@ -5,10 +5,12 @@ from collections.abc import Mapping
 from engine.checks.datastores.catalogue import CHECKS as DATASTORE_CHECKS
 from engine.checks.host.catalogue import CHECKS as HOST_CHECKS
 from engine.checks.model import Check
+from engine.checks.sites.catalogue import CHECKS as SITE_CHECKS
 from engine.checks.synthetic.catalogue import CHECKS as SYNTHETIC_CHECKS
 from engine.checks.traffic.catalogue import CHECKS as TRAFFIC_CHECKS
 
 GROUPS: Mapping[str, tuple[Check, ...]] = {
+    "Sites and dependencies": SITE_CHECKS,
     "Real traffic": TRAFFIC_CHECKS,
     "Synthetic checks": SYNTHETIC_CHECKS,
     "Host and containers": HOST_CHECKS,

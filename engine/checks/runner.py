@@ -1,7 +1,7 @@
 """Runs collectors in threads, on a schedule and with time limits."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 
 import structlog
@@ -17,6 +17,7 @@ from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.topology.model import SystemMap
 
 DEEP_FOR_S = 10.0
 """How long deep collection continues after it was last requested."""
@@ -63,6 +64,9 @@ class CheckScheduler:
         self._known_services: tuple[ServiceTarget, ...] = ()
         self.files_of: Callable[[str], ServiceFiles | None] = lambda _: None
         """Returns what the change log knows about a service's files. Collectors call it in their threads."""
+        self.changes: Callable[[], Hashable] = tuple
+        """Returns a value that differs after the change log has recorded a change."""
+        self._probe_requests = 0
         self.on_change: Callable[[], None] = lambda: None
         """Called when a finding appears, disappears or changes its severity."""
 
@@ -80,9 +84,14 @@ class CheckScheduler:
         """The collectors that have been created."""
         return list(self._collectors.values())
 
+    def request_probes(self) -> None:
+        """Probe the sites ahead of their schedule."""
+        self._probe_requests += 1
+
     def deepen(self) -> None:
         """Collect more often and in more detail for the next ``DEEP_FOR_S``, starting now."""
         if not self.is_deep:
+            self.request_probes()
             self._deepened.set()
             self._deepened = asyncio.Event()
         self._deep_until_s = self._monotonic_s() + DEEP_FOR_S
@@ -106,7 +115,9 @@ class CheckScheduler:
         """Run all collectors once, at the same time and in full detail, and return their results."""
         try:
             collectors = await self._add_collectors(self._current_services())
-            await asyncio.gather(*(self._collect(it, once=True) for it in collectors))
+            for is_first in (True, False):
+                group = (it for it in collectors if it.runs_first is is_first)
+                await asyncio.gather(*(self._collect(it, once=True) for it in group))
         finally:
             self._close()
         return self.report
@@ -160,6 +171,8 @@ class CheckScheduler:
             deep=once or self.is_deep,
             once=once,
             files_of=self.files_of,
+            system_map=self._builder.system_map or SystemMap(),
+            event_marker=hash((self._probe_requests, self.changes())),
         )
         self._running.add(collector.name)
         run = asyncio.ensure_future(run_in_daemon_thread(collector.collect, context))

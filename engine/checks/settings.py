@@ -8,6 +8,7 @@ from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.host.cleanup import directory_objection
 from engine.checks.model import CheckFinding
 from engine.checks.registry import CHECKS
+from engine.checks.sites.settings import SiteConfig
 from engine.checks.synthetic.settings import (
     CertificateConfig,
     FlowConfig,
@@ -41,6 +42,8 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The address and port of the heartbeat URLs. It is opened only if a job needs it."""
     host: bool = True
     """Whether to check the machine's disks, memory, processes and network, and to take evidence snapshots."""
+    site: tuple[SiteConfig, ...] = ()
+    """Other paths to probe for some sites. The first entry that matches a site applies."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check, a repeated name and an invalid address."""

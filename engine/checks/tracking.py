@@ -19,6 +19,8 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.topology.health import ExternalHealth, SiteHealth
+from engine.topology.model import SystemMap  # noqa: TC001
 
 MAX_DETAILS = 12
 """Maximum number of detail lines in one finding."""
@@ -43,6 +45,8 @@ class _CollectorState:
     usage: HostUsage | None = None
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
+    sites: tuple[SiteHealth, ...] = ()
+    externals: tuple[ExternalHealth, ...] = ()
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -61,6 +65,7 @@ class ReportBuilder:
         self._ignores = ignores
         self._redact = redact
         self._states: dict[str, _CollectorState] = {}
+        self.system_map: SystemMap | None = None
 
     def add(self, collector: Collector) -> None:
         """List a collector that has not run yet, so that its checks do not count as healthy."""
@@ -76,6 +81,8 @@ class ReportBuilder:
         worst = sorted(wanted, key=lambda it: -it.severity)[:MAX_FINDINGS]
         dated = (_with_onset(self._cleaned(it), state, now_ms) for it in worst)
         state.findings = {it.identity: it for it in dated}
+        self.system_map = result.system_map or self.system_map
+        state.sites, state.externals = result.sites, result.externals
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
@@ -121,6 +128,9 @@ class ReportBuilder:
             usage=_combined(it.usage for it in working if it.usage is not None),
             failed=tuple(reading for it in working for reading in it.failed),
             sockets=tuple(reading for it in working for reading in it.sockets),
+            system_map=self.system_map,
+            sites=tuple(site for it in working for site in it.sites),
+            externals=tuple(external for it in working for external in it.externals),
         )
 
     def _text(self, text: str) -> str:

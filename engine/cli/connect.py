@@ -22,6 +22,7 @@ from engine.core.io.toml_files import toml_text
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
 if TYPE_CHECKING:
+    from engine.checks.sites.settings import SiteConfig
     from engine.config.discovery.scan import ScanResult
     from engine.config.loader import ProbeConfig
     from engine.remediation.orchestrators.discovered import (
@@ -148,6 +149,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.config.discovery.settings_text import is_last_requested_mode
     from engine.config.discovery.table import (
         calls_lines,
+        map_lines,
         probe_lines,
         table_lines,
         tool_status_lines,
@@ -159,13 +161,20 @@ def run(args: argparse.Namespace) -> int:
     questions = TerminalPrompter(take_defaults=args.yes)
     where = asyncio.run(discovery_scope(args, questions))
 
+    results: list[DiscoveryResult] = []
+
     def tell(looked: "DiscoveryResult") -> None:
+        results.append(looked)
         print(*tool_status_lines(looked), sep="\n", file=progress, flush=True)
 
     is_new = not (args.file.exists() or args.rights or args.keep)
     from_metrics = is_new and bool(args.prometheus)
     configured = _configured_services(args.file)
-    found = asyncio.run(discover_services(where, tell, configured, from_metrics=from_metrics))
+    found = asyncio.run(
+        discover_services(
+            where, tell, configured, from_metrics=from_metrics, sites=_configured_sites(args.file)
+        )
+    )
     # A settings file written by a backtest may describe a fleet that runs elsewhere.
     is_known = args.file.exists() and not (args.rights or args.keep)
     if not found.services and not is_known:
@@ -194,8 +203,15 @@ def run(args: argparse.Namespace) -> int:
             "monitored, but cannot be restarted"
         )
     promise, has_calls = _configured_probe(args.file, found)
-    silent = () if has_calls else found.services
-    _print_lines(*calls_lines(found.calls, silent), *probe_lines(promise), "")
+    silent = () if has_calls or found.calls else found.services
+    guesses = [it for it in found.calls if it.known_by == "guess"]
+    left_out = (it for result in results for it in result.omissions)
+    _print_lines(
+        *map_lines(found.system_map, found.sites, left_out),
+        *calls_lines(guesses, silent),
+        *probe_lines(promise),
+        "",
+    )
     if found.promise and not found.promise.is_reached:
         found = msgspec.structs.replace(found, promise=None)
     if args.keep:
@@ -234,6 +250,15 @@ def _configured_services(file: Path) -> "list[DiscoveredService]":
         DiscoveredService(name=it.name, place="", resource={}, aliases=tuple(it.aliases))
         for it in manifest.service
     ]
+
+
+def _configured_sites(file: Path) -> "Sequence[SiteConfig]":
+    from engine.config.loader import read_settings
+
+    try:
+        return read_settings(file)[0].checks.site
+    except (Malformed, OSError):
+        return ()
 
 
 def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":

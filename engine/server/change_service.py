@@ -82,6 +82,7 @@ async def run_changes(
         recorder = ChangeRecorder(stored, observers, services, clock, redact_configuration, meter)
         if checks is not None:
             recorder.is_deep = lambda: checks.is_deep
+            checks.changes = lambda: tuple(it.id for it in recorder.report.changes[-1:])
             checks.files_of = lambda it: service_files(it, stored.tracker.known().values())
         async with (
             serve_change_socket(paths.changes_socket, recorder),

@@ -19,6 +19,7 @@ from engine.core.paths import DataPaths
 from engine.server.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView
 from engine.telemetry.log_redaction import redact_example
+from engine.topology.builder import known_connections
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 """Returns the container ID, if any, and the main process of each running replica of a service."""
@@ -53,6 +54,7 @@ async def run_checks(
         credentials_dir=paths.credentials,
         synthetic=synthetic_inputs(paths, manifest, settings),
         traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
+        connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
     )
     checks_machine = has_machine_checks(settings, paths)
 

@@ -1,7 +1,7 @@
 """The socket on which the process that runs the direct checks publishes their results.
 
-The server sends each ``CheckReport`` as one line of JSON. A client can only request deep
-collection, by sending any byte.
+The server sends each ``CheckReport`` as one line of JSON. A client can only request probes of
+the sites, by sending ``PROBE_REQUEST``, or deep collection, by sending any other byte.
 """
 
 import asyncio
@@ -28,6 +28,7 @@ REPORT_INTERVAL_S = 2.0
 CLIENT_TIMEOUT_S = 30.0
 """A connection is closed if the other side does not read or send a report for this long."""
 RECONNECT_DELAY_S = 1.0
+PROBE_REQUEST = b"p"
 MAX_CLIENTS = 64
 MAX_REPORT_BYTES = 4 << 20
 """A report with the maximum number of findings and texts needs less than a quarter of this."""
@@ -65,8 +66,11 @@ def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncCo
                     await changed.wait()
 
     async def listen(reader: asyncio.StreamReader) -> None:
-        while await reader.read(4_096):
-            scheduler.deepen()
+        while request := await reader.read(4_096):
+            if PROBE_REQUEST in request:
+                scheduler.request_probes()
+            if request.strip(PROBE_REQUEST):
+                scheduler.deepen()
             await asyncio.sleep(0.1)  # A client that floods the socket must not take the CPU.
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -123,6 +127,7 @@ async def follow_checks(
     clock: Clock,
     register: SourceRegister,
     suspects: Callable[[], Collection[str]] = frozenset,
+    has_new_exception: Callable[[], bool] = bool,
 ) -> None:
     """Pass each check report from the socket to the given callback, and reconnect until cancelled.
 
@@ -141,6 +146,8 @@ async def follow_checks(
                     see(ChecksObservation(clock.unix_ms(), report))
                     if suspects():
                         writer.write(b"\n")
+                    if has_new_exception():
+                        writer.write(PROBE_REQUEST)
             finally:
                 writer.close()
         except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:

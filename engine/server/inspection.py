@@ -23,19 +23,15 @@ from engine.checks.settings import ChecksConfig
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
-from engine.config.services import internal_name
+from engine.config.discovery.targets import read_states, service_target
 from engine.core.clock import SystemClock
-from engine.core.codec import Malformed
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
     service_kind,
 )
 from engine.remediation.orchestrators.docker.find import docker_host
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.resources.bindings import Binding, on_this_machine
-from engine.remediation.resources.sources import polling_groups, read_service_state
-from engine.remediation.resources.validation import read_resources
+from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.telemetry.log_redaction import redact_example
 
 SERVER_PROGRAMS = frozenset(
@@ -69,10 +65,10 @@ async def inspect_machine(
     tools = ("systemd", "supervisord", *(() if await docker_host() else ("docker",)))
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
-    states = await _states(found)
+    states = await read_states(found)
     calls = infer_calls(found, {})
     targets = [
-        _target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
+        service_target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
         for it in found
     ]
     services = (*targets, *_unmanaged_servers(targets))
@@ -92,41 +88,6 @@ async def inspect_machine(
     collectors = (*report.collectors, *_discovery_statuses(results))
     return Inspection(
         services, msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
-    )
-
-
-async def _states(services: Sequence[DiscoveredService]) -> dict[str, ObservedState]:
-    """Ask the orchestrators for the state of ``services``. A state that cannot be read is left out."""
-    bindings: dict[str, Binding] = {}
-    for it in services:
-        try:
-            bindings |= msgspec.convert(read_resources({it.name: it.resource}), dict[str, Binding])
-        except (Malformed, msgspec.ValidationError):
-            continue  # Discovery found no way to manage this service.
-    local = on_this_machine(bindings)
-    states: dict[str, object] = {}
-    for group in polling_groups(local):
-        states |= await group.look(*group.bindings)
-    for name in local.keys() - states.keys():
-        try:
-            states[name] = await read_service_state(local[name])
-        except StateUnavailableError:
-            continue
-    return {name: it for name, it in states.items() if isinstance(it, ObservedState)}
-
-
-def _target(
-    service: DiscoveredService, state: ObservedState | None, calls: Sequence[str]
-) -> ServiceTarget:
-    containers = state.containers if state is not None else ()
-    return ServiceTarget(
-        name=service.name,
-        kind=service_kind(service.program),
-        pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
-        containers=tuple(container for container, _ in containers),
-        calls=tuple(calls),
-        is_job=service.job,
-        configured_name=internal_name(service.name),
     )
 
 

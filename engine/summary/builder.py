@@ -35,7 +35,7 @@ from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.summary.actions import actions_taken, changes_before
-from engine.summary.findings import as_past, findings_of
+from engine.summary.findings import as_past, failing_sites, findings_of
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import (
     CommitRange,
@@ -134,6 +134,9 @@ def build_summary(
     deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
     in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
     declaration = council.declaration_of(incident.key) if council is not None else None
+    findings = findings_of(incident, council, texts)
+    # The successes of one site say nothing about another.
+    felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
     return IncidentSummary(
         incident=incident.key,
         status=incident.status,
@@ -141,7 +144,7 @@ def build_summary(
         is_over=is_over,
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
-        felt=seen.felt,
+        felt=felt,
         signs=tuple(describe_anomaly(it, over=is_over) for it in signs)
         or _slowness(incident, over=is_over),
         alerts=seen.alerts,
@@ -163,7 +166,7 @@ def build_summary(
         is_frozen=council is not None and is_held_by_freeze(incident, council),
         frozen_ms=seen.frozen_ms,
         thawed_by=seen.thawed_by,
-        findings=findings_of(incident, council, texts),
+        findings=findings,
         what_changed=seen.what_changed,
         severity=council.severity_of(incident.key) if council is not None else 0,
         declared_by=declaration.operator if declaration is not None else "",

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic.findings import ALL_ROUTES
 from engine.consensus.cluster.finding_refs import (
     check_finding_digest,
@@ -105,7 +106,14 @@ def as_past(finding: ShownFinding) -> ShownFinding:
     summary = _RECENT_PERIOD.sub(
         lambda it: "within " if it["one"] is None else "within one ", finding.summary
     )
+    if finding.check == SITE_DOWN.id:
+        summary = summary.replace(" is down", " was down", 1)
     return replace(finding, summary=summary)
+
+
+def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:
+    """Return the names of the sites that the findings show to be down."""
+    return sorted({it.object.name for it in findings if it.check == SITE_DOWN.id})
 
 
 def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:

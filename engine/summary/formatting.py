@@ -12,7 +12,7 @@ from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKi
 from engine.summary.actions import actor_name
 from engine.summary.builder import is_about_database
 from engine.summary.change_text import KIND_NAMES
-from engine.summary.findings import failing_routes, is_symptom
+from engine.summary.findings import failing_routes, failing_sites, is_symptom
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
     ExternalAlert,
@@ -36,6 +36,7 @@ from engine.telemetry.check_results import TRAFFIC_PREFIX
 from engine.telemetry.known_causes import CAUSES
 
 MAX_QUOTED_NOTES = 2
+MAX_SITES_NAMED = 3
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
 _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
@@ -233,7 +234,7 @@ def headline(account: IncidentSummary) -> str:
     incident begins with its title.
     """
     if not account.declared_title:
-        return _observed_headline(account)
+        return _with_sites(account, _observed_headline(account))
     is_observed = account.cause or describe_impact(account) or _observed_symptom(account)
     title = f"{capitalize_first(account.declared_title)} (declared by {account.declared_by})"
     return f"{title}. {_observed_headline(account)}" if is_observed else title
@@ -244,9 +245,26 @@ def short_headline(account: IncidentSummary) -> str:
 
     Example: ``The filesystem /var/lib/postgresql of db is full``.
     """
-    cause = account.cause
     if account.declared_title:
         return capitalize_first(account.declared_title)
+    return _with_sites(account, _short_problem(account))
+
+
+def _with_sites(account: IncidentSummary, text: str) -> str:
+    """Begin a headline with the host names of the sites that are down."""
+    names = [it for it in failing_sites(account.findings) if "." in it]
+    if not names:
+        return text
+    if text.lower().startswith(tuple(names)):
+        text = text[0].lower() + text[1:]
+        if len(names) == 1:
+            return text
+    more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
+    return f"{join_with_and([*names[:MAX_SITES_NAMED], *more])}: {text}"
+
+
+def _short_problem(account: IncidentSummary) -> str:
+    cause = account.cause
     if cause is None:
         symptom = _first_clause(strip_measurements(_observed_symptom(account)))
         return capitalize_first(symptom or _assumed_symptom(account))
@@ -279,7 +297,7 @@ def _observed_headline(account: IncidentSummary) -> str:
         return (
             capitalize_first(": ".join(filter(None, (impact, describe_problem(account))))) + status
         )
-    if account.finding is not None and account.finding.check.startswith(TRAFFIC_PREFIX):
+    if account.finding is not None and account.finding.check.startswith((TRAFFIC_PREFIX, "site.")):
         impact = ""  # The finding has its own share of failed requests.
     symptom = _observed_symptom(account)
     # Two different percentages in one line would seem to contradict each other.

@@ -1,6 +1,6 @@
 """Converts the critical findings of direct checks to anomalies, which open incidents. No I/O.
 
-A finding from an access log is user impact, with the caller ``VISITORS``. Any other finding
+A finding from an access log or a site's probe is user impact, with the caller ``VISITORS``. Any other finding
 has the signal kind ``EVENTS``. Findings are suppressed during restarts and deployments.
 """
 
@@ -53,7 +53,8 @@ def _has_action(finding: TrackedFinding, manifest: Manifest) -> bool:
 
 def _bad_permille(finding: TrackedFinding) -> int:
     """Return the share of bad requests in a finding from an access log, and 1,000 for any other."""
-    return min(1_000, max(0, finding.recorded.value)) if finding.is_traffic else 1_000
+    is_share = finding.is_traffic and not finding.is_site_outage
+    return min(1_000, max(0, finding.recorded.value)) if is_share else 1_000
 
 
 def unsuppressed_findings(
@@ -116,6 +117,8 @@ def _counts(
         floor_ms = max(
             calm.get(service, 0), over_ms, _last_work_ms(window, manifest, service, over_ms)
         )
+        if finding.is_site_outage:
+            return now_ms >= floor_ms + OUTLASTS_MS
         if now_ms - floor_ms > TRAFFIC_MEMORY_MS:
             return True
         bad, requests = bad_requests_since(window, service, floor_ms)

@@ -4,6 +4,7 @@ from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.core.types import FaultKind, ServiceName
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
+from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
@@ -11,6 +12,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 LOG_DELAY_MS = 3_000
 """The requests that a stopped process served may be counted this much later."""
 RECENT_MS = 60_000
+GATEWAY_STATUSES = frozenset({502, 503, 504})
 MAX_FINAL_STEPS = 3
 """A service worked until its proxy's restart if one of this many last intervals had no failure."""
 
@@ -29,6 +31,10 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
         proxy = _proxy_broken_by_restart(window, it)
         if proxy is not None and not _is_unhealthy(window, it.service, now_ms):
             found.setdefault(proxy, it)
+            continue
+        if it.is_site_outage and services_behind(it, window) == {it.service}:
+            if it.recorded.value not in GATEWAY_STATUSES:  # The proxy serves the site by itself.
+                found.setdefault(it.service, it)
             continue
         behind = with_dependencies((it.service,), manifest) - {it.service}
         released = [name for name in sorted(behind) if released_ms(window, name, now_ms)]

@@ -22,12 +22,14 @@ from engine.checks.model import (
     SessionTarget,
 )
 from engine.checks.registry import CHECKS
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
 from engine.telemetry.request_counts import RequestCounts, RequestStep
+from engine.topology.model import Site
 
 REPORT_STALE_MS = 20_000
 """Age at which a report no longer describes the present. An overloaded machine reports late."""
@@ -55,6 +57,7 @@ class TrackedFinding(NamedTuple):
     session: SessionTarget | None = None
     cleanups: tuple[Cleanup, ...] = ()
     certificate_fix: CertificateFix | None = None
+    site: str = ""
 
     @property
     def service(self) -> ServiceName:
@@ -70,9 +73,15 @@ class TrackedFinding(NamedTuple):
         return self.check.role is CheckRole.CAUSE
 
     @property
+    def is_site_outage(self) -> bool:
+        return self.check.id == SITE_DOWN.id
+
+    @property
     def is_traffic(self) -> bool:
-        """Whether the finding is a symptom in an access log, which means that users are affected."""
-        return not self.is_cause and self.check.id.startswith(TRAFFIC_PREFIX)
+        """Whether an access log or a site's probe shows that users are affected."""
+        return self.is_site_outage or (
+            not self.is_cause and self.check.id.startswith(TRAFFIC_PREFIX)
+        )
 
     @property
     def is_silence(self) -> bool:
@@ -101,6 +110,8 @@ class CheckResults:
         self._reports: dict[str, tuple[int, CheckReport]] = {}
         """By node, when the newest report arrived, and that report."""
         self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
+        self.sites = dict[str, Site]()
+        """The sites on the maps of all machines, by name."""
         self.space_freed_ms = 0
         """When a check last showed that a full filesystem has space again."""
         self.unsaved: dict[str, str] = {}
@@ -116,6 +127,9 @@ class CheckResults:
         if is_repeated or (known is None and len(self._reports) >= MAX_NODES):
             return []
         self._reports[node] = (at_ms, report)
+        if report.system_map is not None:
+            self.sites = {name: it for name, it in self.sites.items() if it.node != node}
+            self.sites |= {it.name: it for it in report.system_map.sites}
         before = self._findings.get(node, {})
         current: dict[Digest, TrackedFinding] = {}
         for finding in report.findings[:MAX_FINDINGS]:
@@ -186,6 +200,7 @@ class CheckResults:
             finding.session,
             cleanups=finding.cleanups,
             certificate_fix=finding.certificate_fix,
+            site=finding.site,
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

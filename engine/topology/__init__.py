@@ -1,4 +1,4 @@
-"""What a system consists of, as its configuration states it."""
+"""The map of a system, and how it is built (``docs/how-to/map.md``). Start reading at ``model.py``."""
 
 from engine._compat.import_hook import offering
 

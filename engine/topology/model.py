@@ -32,6 +32,8 @@ class Listener(MapPart, frozen=True):
     address: Address
     pool: str = ""
     """The PHP-FPM pool whose workers serve it."""
+    is_shared: bool = False
+    """Whether a manager holds the socket, and passes its connections to the service."""
 
 
 class Instance(MapPart, frozen=True):
@@ -75,6 +77,7 @@ class Site(MapPart, frozen=True):
     address: Address | None = None
     """Where the proxy serves the site, in the proxy's network. None if it does not listen there."""
     is_tls: bool = False
+    has_proxy_protocol: bool = False
     routes: tuple[Route, ...] = ()
     access_logs: tuple[str, ...] = ()
     error_logs: tuple[str, ...] = ()

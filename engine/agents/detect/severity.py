@@ -3,8 +3,8 @@
 =====  =====================================================================================
 SEV1   Half of the requests fail, or the probe of the user-facing URL fails and no request
        count shows that most users are served.
-SEV2   5 % of the requests fail, half are slow, or the probe fails or is slow. Also if nothing
-       measures the users' requests, because no data does not mean no impact.
+SEV2   5 % of the requests fail, half are slow, a site is down, or the probe fails or is slow.
+       Also if nothing measures the users' requests, because no data does not mean no impact.
 SEV3   Fewer requests fail or are slow, or a service fails without users noticing.
 SEV4   Users are served normally, and only a check or a forecast reports a problem.
 =====  =====================================================================================
@@ -53,6 +53,7 @@ class MeasuredImpact(NamedTuple):
     probe_is_slow: bool = False
     service_fails: bool = False
     """Whether a service is down, failing or slow, or an alert fires for it."""
+    site_is_down: bool = False
 
     @property
     def is_measured(self) -> bool:
@@ -70,7 +71,13 @@ def severity_of(impact: MeasuredImpact) -> int:
     if reaches(impact.failed, OUTAGE_PERCENT) or (impact.probe_fails and not are_most_served):
         return 1
     is_degraded = reaches(impact.failed, DEGRADED_PERCENT) or reaches(impact.slow, OUTAGE_PERCENT)
-    if is_degraded or impact.probe_fails or impact.probe_is_slow or not impact.is_measured:
+    if (
+        is_degraded
+        or impact.site_is_down
+        or impact.probe_fails
+        or impact.probe_is_slow
+        or not impact.is_measured
+    ):
         return 2
     return 3 if impact.failed or impact.slow or impact.service_fails else 4
 
@@ -119,6 +126,9 @@ def measure_impact(
         probe_fails=probe_fails,
         probe_is_slow=any(it.late for it in streaks),
         service_fails=service_fails,
+        site_is_down=any(
+            it.is_site_outage and it.service in services for it in window.checks.critical(now_ms)
+        ),
     )
 
 

@@ -117,6 +117,7 @@ class SymptomAttributor:
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
+            explained -= self.findings.other_sites(incident, now.unix_ms)
             if incident.status in OPERATOR_OWNED_STATUSES:
                 # No step of this incident times out, so the undo needs an incident of its own.
                 explained -= requested_undo_signals(self._window)

@@ -5,12 +5,18 @@ from collections.abc import Collection, Iterator
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.checks.model import FindingSeverity
-from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.checks.sites.history import INTERVAL_MS
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import (
     CauseIdentified,
     Digest,
     IncidentKey,
+    ServiceName,
     SignalId,
     SourceKind,
     SymptomSource,
@@ -25,11 +31,12 @@ from engine.diagnosis.direct_causes import (
     possible_origins,
 )
 from engine.diagnosis.scope import causes_of, is_about_findings, is_user_facing, scope_of
-from engine.diagnosis.timing import LEAD_MS, MAX_DETECTION_MS
+from engine.diagnosis.timing import LAG_MS, LEAD_MS, MAX_DETECTION_MS
 from engine.symptoms.change_suspects import suspected
-from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
+from engine.symptoms.finding_anomalies import OVERLOADED_HOST, VISITORS, signal_of
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
+from engine.symptoms.site_outages import services_behind, unrelated_backends
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -169,6 +176,47 @@ class IncidentFindings:
             onsets = [max(since_ms, now_ms - MAX_DETECTION_MS)]
         return min(onsets, default=now_ms)
 
+    def concerns_site(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
+        """Check whether a site's outage has the cause of ``incident``. If not, it needs its own incident."""
+        outage, manifest = self._outages[incident.key], self._council.manifest
+        signal, cause = signal_of(finding, manifest), self.cause_of(incident)
+        opening = [it.signal for it in incident.anomalies if it.signal.caller == VISITORS]
+        if signal in opening[:1]:
+            return True
+        if finding.onset_ms > outage.onset_ms + LAG_MS and not is_user_facing(incident, manifest):
+            return False  # Users were served at first, so their outage is news.
+        if cause is not None and cause.finding.check.id == OVERLOADED_HOST:
+            return True
+        blamed = {*causes_of(incident), *(cause.finding.affected if cause else ())}
+        sites, needed = self._window.checks.sites.values(), services_behind(finding, self._window)
+        if len(sites) < 2:
+            return finding.service in scope_of(incident, manifest).suspects and (
+                is_user_facing(incident, manifest)
+                or not needed.isdisjoint(blamed or outage.services)
+            )
+        # All sites pass through the proxy, so it connects only those that fail together.
+        proxies = {ServiceName(it.proxy) for it in sites}
+        if not blamed:
+            blamed = (
+                {it.service for it in opening[:1]}
+                or {*outage.services} - proxies
+                or {*outage.services}
+            )
+        if finding.onset_ms > outage.onset_ms + INTERVAL_MS:
+            blamed = blamed - proxies
+        return not needed.isdisjoint(blamed)
+
+    def other_sites(self, incident: IncidentLifecycleState, now_ms: int) -> set[SignalId]:
+        """Return the signals of the sites that are down for another reason than ``incident``."""
+        if incident.status in (IncidentStatus.CLAIMED, IncidentStatus.OPEN) and not causes_of(
+            incident
+        ):
+            return set()  # Its cause may yet explain them.
+        down = (it for it in self._window.checks.critical(now_ms) if it.is_site_outage)
+        own = (it for it in self.findings_of(incident) if it.is_site_outage)
+        manifest = self._council.manifest
+        return {signal_of(it, manifest) for it in down} - {signal_of(it, manifest) for it in own}
+
     def _belongs(self, finding: TrackedFinding, incident: IncidentLifecycleState) -> bool:
         """Check whether a critical finding is a symptom, the cause or an effect of ``incident``."""
         outage, manifest = self._outages[incident.key], self._council.manifest
@@ -178,8 +226,13 @@ class IncidentFindings:
         if finding.check.id == OVERLOADED_HOST:
             is_cause = cause is not None and cause.finding.digest == finding.digest
             return is_cause and explains(finding, outage, manifest)
+        if finding.is_site_outage:
+            return self.concerns_site(incident, finding)
         if finding.is_traffic:
             is_in_scope = signal.service in scope_of(incident, manifest).suspects
+            is_in_scope &= signal.service not in unrelated_backends(
+                self._window, outage.services, finding.seen_ms
+            )
             return any(it.signal == signal for it in incident.anomalies) or (
                 is_user_facing(incident, manifest) and is_in_scope and onset_fits(finding, outage)
             )

@@ -25,7 +25,7 @@ from engine.core.types import (
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
-from engine.symptoms.traffic_suspects import RECENT_MS, traffic_suspects
+from engine.symptoms.traffic_suspects import GATEWAY_STATUSES, RECENT_MS, traffic_suspects
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -33,7 +33,6 @@ _SYMPTOM_KINDS = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, F
 _OWN_SIGNALS = frozenset(
     {SignalKind.LIVENESS, SignalKind.RESTARTS, SignalKind.EVENTS, SignalKind.ALERT}
 )
-_GATEWAY_STATUSES = frozenset({502, 503, 504})
 
 
 class RestartDoubt(NamedTuple):
@@ -72,6 +71,8 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
             return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
         why = "it is running and listening, and no connection waits for it"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    if doubt := _site_doubt(service, window, now_ms):
+        return doubt
     if _reports_backend_failures(service, window, now_ms):
         why = "it responds, and reports that a backend fails"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"check the backends of {service}")
@@ -133,9 +134,26 @@ def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int
     )
 
 
+def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
+    """Return why a restart does not suit a service that answers the probes of its sites."""
+    down = [it for it in window.checks.critical(now_ms) if it.is_site_outage]
+    own = [it for it in down if it.service == service]
+    if not own:
+        return None
+    if all(it.recorded.value in (403, 404) for it in own):
+        why = f"it responds, and answers {own[0].site} with HTTP {own[0].recorded.value}"
+        step = f"check the files, permissions and access rules of {own[0].site}"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    served = {it.name for it in window.checks.sites.values() if service in (it.proxy, *it.callees)}
+    if served - {it.site for it in down} and all(it.recorded.value for it in own):
+        why = "its other sites are not reported as down"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"check the error log of {own[0].site}")
+    return None
+
+
 def _reports_backend_failures(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
     return window.checks.sockets(service, now_ms).is_accepting and any(
-        it.proxy == service and it.status in _GATEWAY_STATUSES and it.idle_ms < RECENT_MS
+        it.proxy == service and it.status in GATEWAY_STATUSES and it.idle_ms < RECENT_MS
         for it in window.checks.failed_requests(now_ms)
     )
 
@@ -151,6 +169,7 @@ def _is_blamed_by_elimination(suspected: Hypothesis, window: SlidingWindow, now_
     return not (
         any(not it.is_guess for it in named)
         or any(it.service == service and (it.kind in _OWN_SIGNALS or it.caller) for it in signals)
+        or any(it.is_site_outage and it.service == service for it in window.checks.critical(now_ms))
         or window.bad_answers(service, 0, now_ms)
         or window.keeps_waiting(service, now_ms)
         or find_cause_line(window, service, now_ms)

@@ -49,7 +49,9 @@ def rests_on_few_clients(window: SlidingWindow, plan: RemediationPlan, now_ms: i
     # One client's failures are not critical, but their error lines can still open an incident.
     has_failures = traffic or not near.isdisjoint(window.checks.failing_for_one_client(now_ms))
     if not has_failures or any(
-        it.service in near and not it.is_silence and it.recorded.limit >= MIN_CLIENTS
+        it.service in near
+        and not it.is_silence
+        and (it.is_site_outage or it.recorded.limit >= MIN_CLIENTS)
         for it in traffic
     ):
         return False

@@ -122,7 +122,10 @@ class IncidentEndings:
         """Check whether everything has been healthy since ``since_ms``, except that a success is missing."""
         return (
             self.evidence.awaits_success(incident, now_ms)
-            and all(it.is_traffic for it in self._findings.findings_of(incident))
+            and all(
+                it.is_traffic and not it.is_site_outage
+                for it in self._findings.findings_of(incident)
+            )
             and is_over(incident, self._council, self._window, since_ms, now_ms)
         )
 

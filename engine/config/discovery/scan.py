@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from engine.checks.sites.settings import SiteConfig
 from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.capabilities import with_resource_error
 from engine.config.discovery.listeners import with_listeners
-from engine.config.discovery.processes import Connections, metrics_addresses, with_processes
+from engine.config.discovery.processes import metrics_addresses, with_processes
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
 from engine.config.services import internal_name
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.remediation.orchestrators.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -30,16 +32,15 @@ from engine.remediation.orchestrators.discovery_options import (
 )
 from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, discovery_module
+from engine.topology.builder import known_connections
+from engine.topology.health import SiteHealth
+from engine.topology.model import SystemMap
 
 if TYPE_CHECKING:
     from engine.config.discovery.http_endpoints import FrontPage
     from engine.config.discovery.monitoring_tools import MonitoringTool
 
 __all__ = ["TOOLS", "DiscoveryOptions", "ScanResult", "discover_services", "list_services"]
-
-SAMPLE_CONNECTIONS_S = 2.0
-"""How long connections are sampled. A call lasts only milliseconds, but it recurs."""
-SAMPLE_EVERY_S = 0.05
 
 
 class ScanResult(msgspec.Struct, frozen=True):
@@ -50,6 +51,8 @@ class ScanResult(msgspec.Struct, frozen=True):
     metrics: Metrics
     promise: DiscoveredEntryPoint | None = None
     """The user-facing URL to probe, if one was found."""
+    system_map: SystemMap = SystemMap()
+    sites: tuple[SiteHealth, ...] = ()
 
 
 async def discover_services(
@@ -58,6 +61,7 @@ async def discover_services(
     configured: Sequence[DiscoveredService] = (),
     *,
     from_metrics: bool = False,
+    sites: Sequence[SiteConfig] = (),
 ) -> ScanResult:
     """Run a discovery scan, and pass each tool's result to the given callback as soon as it arrives.
 
@@ -66,10 +70,10 @@ async def discover_services(
         tell: The callback.
         configured: The services in the settings, for which metrics are looked up too.
         from_metrics: Whether to take the services from Prometheus if no orchestrator has any.
+        sites: The settings of the sites' probes.
     """
-    services = await list_services(where, tell)
-    services, seen = await _sample_connections(await with_listeners(services))
-    known, metrics = infer_calls(services, seen), Metrics(where.prometheus)
+    mapped = await _map_services(await with_listeners(await list_services(where, tell)), sites)
+    services, known, metrics = mapped.services, mapped.calls, Metrics(where.prometheus)
     asks = "prometheus" in where.tools
     services, pages, watchers = await _discover_endpoints(
         services, known, metrics_addresses() if asks else ()
@@ -86,7 +90,7 @@ async def discover_services(
     services = await asyncio.to_thread(with_undo, await _with_open_ports(services))
     if from_metrics and not services and not configured:
         services = _services_in(metrics)
-    return ScanResult(services, known, metrics, promise)
+    return ScanResult(services, known, metrics, promise, mapped.system_map, mapped.sites)
 
 
 def _services_in(metrics: Metrics) -> tuple[DiscoveredService, ...]:
@@ -226,26 +230,23 @@ def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredSe
     return tuple(services)
 
 
-async def _sample_connections(
-    services: tuple[DiscoveredService, ...],
-) -> tuple[tuple[DiscoveredService, ...], Mapping[str, frozenset[str]]]:
-    """Find the services' health endpoints while sampling their TCP connections.
-
-    Return the updated services and, for each caller, the services that it was connected to.
-    """
+async def _map_services(
+    services: tuple[DiscoveredService, ...], sites: Sequence[SiteConfig]
+) -> ScanResult:
+    """Find the services' health endpoints while their connections are mapped."""
     if not services:
-        return services, {}
+        return ScanResult((), (), Metrics(""))
     from engine.config.discovery.health_and_metrics import with_health
+    from engine.config.discovery.mapping import map_once, with_mapped_calls
+    from engine.config.discovery.targets import read_states, service_target
 
-    connections = Connections(services)
-
-    async def watch() -> None:
-        while True:
-            await asyncio.to_thread(connections.look)
-            await asyncio.sleep(SAMPLE_EVERY_S)
-
-    watching = asyncio.create_task(watch())
-    healthy, _ = await asyncio.gather(with_health(services), asyncio.sleep(SAMPLE_CONNECTIONS_S))
-    watching.cancel()
-    await asyncio.gather(watching, return_exceptions=True)
-    return healthy, connections.result()
+    states = await read_states([it for it in services if it.pid])
+    targets = tuple(service_target(it, states.get(it.name), ()) for it in services)
+    calls = infer_calls(services, {})
+    known = known_connections((it.caller, it.callee, it.known_by) for it in calls)
+    healthy, (system_map, health) = await asyncio.gather(
+        with_health(services), run_in_daemon_thread(lambda: map_once(targets, known, sites))
+    )
+    return ScanResult(
+        healthy, with_mapped_calls(calls, system_map), Metrics(""), None, system_map, health
+    )

@@ -12,8 +12,11 @@ from engine.remediation.orchestrators.discovered import (
     DiscoveryResult,
     kind_of,
 )
+from engine.topology.health import SiteHealth
+from engine.topology.model import Omission, SystemMap
+from engine.topology.tree import omission_lines, tree_lines, tree_of
 
-__all__ = ["calls_lines", "probe_lines", "table_lines", "tool_status_lines"]
+__all__ = ["calls_lines", "map_lines", "probe_lines", "table_lines", "tool_status_lines"]
 
 HEAD = ("service", "runs in", "state", "monitored by", "fixes", "missing")
 GAP = "  "
@@ -100,6 +103,20 @@ def calls_lines(
         yield f"{caller} calls {', '.join(callees)}"
     if not by_caller and len(services) > 1:
         yield _NO_CALLS
+
+
+def map_lines(
+    system_map: SystemMap, sites: Iterable[SiteHealth], omissions: Iterable[Omission]
+) -> Iterator[str]:
+    """Yield the map as a tree, followed by what was left out and why."""
+    states = {it.name: f"{it.state}: {it.detail}" for it in sites}
+    if system_map.sites or system_map.connections:
+        yield from tree_lines(
+            tree_of(system_map), lambda it: states.get(it.name, "") if it.kind == "site" else ""
+        )
+        yield ""
+    if lines := list(omission_lines((*omissions, *system_map.omissions))):
+        yield from ("left out:", *(GAP + it for it in lines), "")
 
 
 def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:

@@ -6,15 +6,18 @@ would stay hidden behind it, so the notifier gets these failures beside the diag
 
 from collections.abc import Iterator
 
+from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.sites.history import INTERVAL_MS
 from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.core.types import ServiceName
+from engine.core.types import Finding, ServiceName
 from engine.diagnosis.mechanisms import candidate_of
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.notify.engine_status import Failure
+from engine.summary.findings import ledger_findings
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
 from engine.summary.phrases import CAUSE_PHRASES, in_tense
@@ -79,6 +82,11 @@ def current_failures(
             )
             for text, it in _failing_requests(incident, council, window, now_ms).items()
         )
+        found += (
+            Failure(text, it.service, is_confirmed=True)
+            for text, it in _failing_sites(incident, council)
+            if it.since_ms > opened_ms + INTERVAL_MS
+        )
     return tuple(found)
 
 
@@ -91,7 +99,15 @@ def current_symptoms(
     """Return the failing routes and the awaited servers, which tell ``incident`` apart from similar ones."""
     waits = (window.checks.sockets(it, now_ms).waits_for for it in causes_of(incident))
     awaited = (f"waits for {it.service or it.address}" for it in waits if it is not None)
-    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited)))
+    sites = (text for text, _ in _failing_sites(incident, machine))
+    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited, *sites)))
+
+
+def _failing_sites(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine
+) -> Iterator[tuple[str, Finding]]:
+    found = (it for it in ledger_findings(incident, machine) if it.check == SITE_DOWN.id)
+    return ((f"{it.object.name} is down", it) for it in found)
 
 
 def _failing_requests(

@@ -31,6 +31,8 @@ from engine.telemetry.samples import (
     StatusObservation,
     UsageObservation,
 )
+from engine.topology.builder import MAX_SITES
+from engine.topology.nodes import on_node
 
 __all__ = [
     "ENGINE",
@@ -290,6 +292,9 @@ def _checks_of_node(
             usage=report.usage,
             failed=tuple(it for it in report.failed if it.service in here),
             sockets=tuple(it for it in report.sockets if it.service in here),
+            system_map=report.system_map and on_node(report.system_map, node, here),
+            sites=report.sites[:MAX_SITES],
+            externals=report.externals[:MAX_SITES],
         ),
     )
 

@@ -16,7 +16,7 @@ from engine.checks.synthetic.expectation import MAX_BODY_BYTES, decode_body
 from engine.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpResponse, StepError
 from engine.checks.synthetic.settings import origin_of
 
-_URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
+URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
 
 
 def client_context(ca_file: str = "", *, verify: bool) -> ssl.SSLContext:
@@ -71,14 +71,14 @@ class HttpSession:
         headers = {"User-Agent": USER_AGENT, "Accept": "*/*", "Accept-Encoding": "gzip"}
         headers |= dict(cookies.header_items()) | request.headers
         path = quote(
-            (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), _URL_CHARACTERS
+            (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), URL_CHARACTERS
         )
         connection = HTTPConnection(host, port)
         connection.default_port = 443 if scheme == "https" else 80
         timeout_s = max(0.001, deadline_s - time.monotonic())
         with (
             socket.create_connection((self._addresses.get(host, host), port), timeout_s) as plain,
-            _ended_at(plain, deadline_s),
+            ended_at(plain, deadline_s),
             self._tls.wrap_socket(plain, server_hostname=host)
             if scheme == "https"
             else plain as link,
@@ -96,7 +96,7 @@ class HttpSession:
 
 
 @contextmanager
-def _ended_at(link: socket.socket, deadline_s: float) -> Generator[None]:
+def ended_at(link: socket.socket, deadline_s: float) -> Generator[None]:
     """Shut ``link`` down at the deadline. A socket's timeout restarts with each byte."""
 
     def shut_down() -> None:

@@ -37,6 +37,7 @@ class SocketCollector(Collector):
     def __init__(self) -> None:
         self._listening: dict[ServiceTarget, _Listening] = {}
         self._waits: dict[ServiceTarget, tuple[int, PeerWait]] = {}
+        self.readings: tuple[ServiceSockets, ...] = ()
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return a reading for each running service. Sockets that cannot be read show nothing."""
@@ -51,7 +52,7 @@ class SocketCollector(Collector):
         clients = (it for found in incoming.values() for it in found if it.port not in BROKER_PORTS)
         if context.deep or any(it.owes_response for it in clients):
             self._find_waits(tables, now_ms)
-        readings = tuple(
+        self.readings = tuple(
             ServiceSockets(
                 service=service.name,
                 listens=bool(listening.ports) or listening.has_unix_socket,
@@ -66,7 +67,7 @@ class SocketCollector(Collector):
         )
         self.interval_s = max(INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
         self.deep_interval_s = max(INTERVAL_S, self.interval_s / 10)
-        return CollectorResult(sockets=readings)
+        return CollectorResult(sockets=self.readings)
 
     def _listening_of(self, service: ServiceTarget, now_ms: int) -> _Listening:
         known = self._listening.get(service)

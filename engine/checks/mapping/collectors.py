@@ -1,0 +1,94 @@
+"""The collector that keeps the map of this machine current."""
+
+import os
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.debounce import Debouncer
+from engine.checks.mapping.externals import (
+    MIN_WAIT_MS,
+    UNRESPONSIVE,
+    external_findings,
+    external_health,
+)
+from engine.checks.mapping.read.services import ServiceReader, Sockets, SocketSample
+from engine.checks.mapping.read.stored import StoredValue
+from engine.checks.model import CollectorStatus
+from engine.checks.traffic_readings import ServiceSockets
+from engine.topology.builder import MapMemory, build_map, is_external
+from engine.topology.model import Connection, Host
+
+INTERVAL_S, DEEP_INTERVAL_S, MAX_INTERVAL_S = 10.0, 3.0, 30.0
+PAUSE_FACTOR = 200
+"""The pause is this multiple of a run's CPU time, and a tenth of that during an incident."""
+MAX_SAMPLES = 256
+
+
+class MapCollector(Collector):
+    """Builds the map, on which the other collectors rely, and checks its external dependencies."""
+
+    name = "map"
+    checks = (UNRESPONSIVE.id,)
+    interval_s, deep_interval_s = INTERVAL_S, DEEP_INTERVAL_S
+    timeout_s = 20.0
+    runs_first = True
+
+    def __init__(
+        self,
+        declared: Sequence[Connection] = (),
+        state_dir: Path | None = None,
+        sockets: Callable[[], Sequence[ServiceSockets]] = tuple,
+    ) -> None:
+        """Start from the map in ``state_dir``. ``sockets`` returns for whom each service waits."""
+        self._declared, self._sockets = declared, sockets
+        self._file = StoredValue(state_dir, "map.json", MapMemory)
+        self._memory: MapMemory | None = None
+        self._reader = ServiceReader()
+        self._samples: deque[Sockets] = deque(maxlen=MAX_SAMPLES)
+        self._debouncer = Debouncer(MIN_WAIT_MS)
+
+    def sample(
+        self, services: Sequence[ServiceTarget], only: Collection[str] | None = None
+    ) -> None:
+        """Look at the current connections, for the next run. Many last only as long as a request."""
+        self._samples.append(SocketSample(services, only).sockets)
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read the services, and return the map."""
+        began_s, now_ms = time.thread_time(), context.now_ms
+        earlier = [self._samples.popleft() for _ in range(len(self._samples))]
+        current = SocketSample(context.services)
+        readings, machine = self._reader.read(context.services, current, earlier, now_ms)
+        before = self._memory or self._file.load()
+        self._memory = build_map(
+            readings, machine, Host(os.uname().nodename), self._declared, before, now_ms
+        )
+        system_map = self._memory.system_map
+        calls = [it for it in system_map.connections if not is_external(it.callee)]
+        self._file.save(self._memory, (system_map.sites, calls), now_ms)
+        findings = self._debouncer.apply(external_findings(system_map, self._sockets()), now_ms)
+        connected = {to for it in current.sockets.values() for to in it.connected}
+        pause_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
+        self.deep_interval_s = max(DEEP_INTERVAL_S, pause_s / 10)
+        # What has just changed may still be starting, and may not listen yet.
+        is_settled = before.system_map.services == system_map.services
+        self.interval_s = max(INTERVAL_S, pause_s) if is_settled else self.deep_interval_s
+        return CollectorResult(
+            tuple(findings),
+            unavailable=tuple(
+                CollectorStatus(
+                    name=f"connections of {it.name}",
+                    checks=self.checks,
+                    service=it.name,
+                    error=it.error,
+                    permission="root",
+                )
+                for it in readings
+                if it.error
+            ),
+            system_map=system_map,
+            externals=tuple(external_health(system_map, connected, findings)),
+        )

@@ -1,0 +1,1 @@
+"""Reads the sockets, settings and containers from which the map is built."""

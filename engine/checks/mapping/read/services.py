@@ -1,0 +1,134 @@
+"""Reads everything that the map needs about the services of this machine."""
+
+import os
+from collections.abc import Collection, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.processes import network_of, process_tree
+from engine.checks.mapping.read.containers import ContainerAddresses, read_container_addresses
+from engine.checks.mapping.read.settings import NameCache, read_hosts_file, read_mentions
+from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, socket_ids
+from engine.topology.model import Instance, Service
+from engine.topology.proxy.model import Address
+from engine.topology.proxy.read import config_of_processes
+from engine.topology.readings import Network, ServiceReading
+
+SETTINGS_KEPT_MS = 60_000
+MAX_PROXY_PROCESSES, MAX_PEERS = 8, 256
+_NEEDS_ROOT = "Only root can read the sockets of another user's processes."
+Sockets = dict[str, ProcessSockets]
+"""By service."""
+
+
+class _Settings(NamedTuple):
+    at_ms: int
+    mentions: frozenset[Address]
+    hosts_file: dict[str, tuple[str, ...]]
+    container: ContainerAddresses
+
+
+class SocketSample:
+    """The sockets of some services at one moment."""
+
+    def __init__(
+        self, services: Sequence[ServiceTarget], only: Collection[str] | None = None
+    ) -> None:
+        """Read the sockets of ``services``, or of those that ``only`` names."""
+        self._tables: dict[int, SocketTable] = {}
+        self.sockets: dict[str, ProcessSockets] = {}
+        self.pids: dict[str, list[int]] = {}
+        mains = {pid for it in services for pid in it.pids}
+        for service in (it for it in services if only is None or it.name in only):
+            found = self.sockets[service.name] = ProcessSockets(set(), set(), set(), set())
+            self.pids[service.name] = []
+            for main in service.pids:
+                self.pids[service.name] += (tree := list(process_tree(main, skip=mains)))
+                self.table(main).add_sockets(tree, found)
+
+    def table(self, pid: int) -> SocketTable:
+        """Return the sockets in the network namespace of process ``pid``."""
+        if (network := network_of(pid)) not in self._tables:
+            self._tables[network] = SocketTable(pid)
+        return self._tables[network]
+
+
+class ServiceReader:
+    """Reads the services again and again, and their settings only once in a while."""
+
+    def __init__(self) -> None:
+        self._settings: dict[ServiceTarget, _Settings] = {}
+        self._names = NameCache()
+
+    def read(
+        self,
+        services: Sequence[ServiceTarget],
+        current: SocketSample,
+        earlier: Sequence[Sockets],
+        now_ms: int,
+    ) -> tuple[list[ServiceReading], Network]:
+        """Return a reading of each service, and the machine's network."""
+        self._settings = {
+            key: it
+            for key, it in self._settings.items()
+            if 0 <= now_ms - it.at_ms < SETTINGS_KEPT_MS
+        }
+        return [self._read(it, current, earlier, now_ms) for it in services], current.table(
+            os.getpid()
+        ).network
+
+    def _read(
+        self, target: ServiceTarget, current: SocketSample, earlier: Sequence[Sockets], now_ms: int
+    ) -> ServiceReading:
+        containers = dict(zip(target.pids, target.containers, strict=False))
+        running = [it for it in target.pids if network_of(it)]
+        listeners = sorted(current.sockets[target.name].listeners, key=lambda it: it.address)
+        instances = tuple(Instance(it, containers.get(it, "")[:12]) for it in running)
+        service = Service(target.name, target.kind, target.is_job, instances, tuple(listeners))
+        if not running:
+            return ServiceReading(service=service)
+        pid = running[0]
+        settings = self._settings[target] = self._settings.get(target) or _Settings(
+            now_ms,
+            read_mentions(pid),
+            read_hosts_file(pid),
+            read_container_addresses(target.containers),
+        )
+        seen = [it[target.name] for it in (*earlier, current.sockets) if target.name in it]
+        peers = sorted({to for it in seen for to in (*it.connected, *it.connecting)})[:MAX_PEERS]
+        proxy = config_of_processes(current.pids[target.name][:MAX_PROXY_PROCESSES])
+        reading = ServiceReading(
+            service=service,
+            networks=tuple(current.table(it).network for it in running),
+            host_names=settings.container.host_names,
+            container_networks=settings.container.networks,
+            published=settings.container.published,
+            accepted=frozenset(at for it in seen for at in it.accepted),
+            peers=frozenset(peers),
+            # A data store often shares the settings of its clients. A proxy's files are parsed.
+            mentions=frozenset() if target.kind != "http" or proxy.files else settings.mentions,
+            proxy=proxy,
+            error=_NEEDS_ROOT if _is_hidden(pid) else "",
+        )
+        upstreams = reading.upstreams
+        # A name is looked up only if it may explain a connection to another machine.
+        is_remote = any(it.host and not it.host.startswith(("127.", "::1")) for it in peers)
+        names = {it.host for it in (*upstreams, *settings.mentions) if is_remote}
+        return replace(
+            reading,
+            resolved=self._names.resolve(names - settings.hosts_file.keys()) | settings.hosts_file,
+            socket_ids=socket_ids(
+                pid, (*upstreams, *reading.mentions, *peers, *(it.address for it in listeners))
+            ),
+        )
+
+
+def _is_hidden(pid: int) -> bool:
+    try:
+        Path(f"/proc/{pid}/cwd").readlink()
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return False

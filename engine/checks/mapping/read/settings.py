@@ -1,0 +1,90 @@
+"""Reads which servers the settings of a process name, and the addresses of their host names."""
+
+import posixpath
+import re
+import socket
+import threading
+import time
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from engine.checks.datastores.read.processes import proc_text, status_numbers
+from engine.core.codec import Malformed
+from engine.core.net.host_names import is_address
+from engine.topology.mentions import mentioned_addresses
+from engine.topology.proxy.files import ConfigFiles
+from engine.topology.proxy.model import Address
+
+MAX_FILES, MAX_LINES = 4, 5_000
+MAX_NAMES, MAX_ADDRESSES_PER_NAME, MAX_LOOKUPS = 1_024, 32, 8
+LOOKUP_INTERVAL_S, LOOKUP_WAIT_S = 300.0, 0.5
+_FILE = re.compile(r"[^\s=*?\[]+\.(?:conf|cfg|cnf|ini|toml|ya?ml|json|properties|env)$")
+
+
+def read_mentions(pid: int) -> frozenset[Address]:
+    """Return the addresses in a process's own variables, its arguments and the files that they name."""
+    parents = status_numbers(pid, "PPid")
+    inherited = {it for parent in parents for it in proc_text(parent, "environ").split("\0")}
+    lines = [it for it in proc_text(pid, "environ").split("\0") if it not in inherited]
+    lines += proc_text(pid, "cmdline").split("\0")
+    named = [found[0] for it in lines if (found := _FILE.search(it[:512]))]
+    with suppress(OSError):
+        directory = str(Path(f"/proc/{pid}/cwd").readlink())
+        lines += _lines(pid, (posixpath.join(directory, it) for it in (".env", *named[:MAX_FILES])))
+    return mentioned_addresses(lines)
+
+
+def read_hosts_file(pid: int) -> dict[str, tuple[str, ...]]:
+    """Return the addresses of the names in ``/etc/hosts``, as process ``pid`` sees that file."""
+    found: dict[str, tuple[str, ...]] = {}
+    for words in (it.partition("#")[0].lower().split() for it in _lines(pid, ["/etc/hosts"])):
+        for name in words[1:]:
+            found[name] = (*found.get(name, ()), words[0])[:MAX_ADDRESSES_PER_NAME]
+    return found
+
+
+def _lines(pid: int, paths: Iterable[str]) -> list[str]:
+    files, lines = ConfigFiles(Path(f"/proc/{pid}/root")), list[str]()
+    with suppress(Malformed):
+        for path in filter(files.is_file, paths):
+            lines += (
+                line for text in files.include(path) for line in text.splitlines()[:MAX_LINES]
+            )
+    return lines
+
+
+class NameCache:
+    """Resolves host names in the background, and keeps the earlier addresses of each."""
+
+    def __init__(self) -> None:
+        self._addresses: dict[str, tuple[str, ...]] = {}
+        self._asked_s: dict[str, float] = {}
+        self._lookups: list[threading.Thread] = []
+
+    def resolve(self, hosts: Collection[str]) -> dict[str, tuple[str, ...]]:
+        """Return the known addresses of the full host names among ``hosts``, after a short wait."""
+        now_s = time.monotonic()
+        if len(self._asked_s) > MAX_NAMES:
+            self._asked_s, self._addresses = {}, {}
+        self._lookups = [it for it in self._lookups if it.is_alive()]
+        names = (it for it in hosts if "." in it and not is_address(it))
+        due = [
+            it
+            for it in names
+            if it not in self._asked_s or now_s - self._asked_s[it] > LOOKUP_INTERVAL_S
+        ]
+        for name in due[: MAX_LOOKUPS - len(self._lookups)]:
+            self._asked_s[name] = now_s
+            self._lookups.append(
+                lookup := threading.Thread(target=self._look_up, args=(name,), daemon=True)
+            )
+            lookup.start()
+            lookup.join(max(0, now_s + LOOKUP_WAIT_S - time.monotonic()))
+        return {it: found for it in hosts if (found := self._addresses.get(it))}
+
+    def _look_up(self, name: str) -> None:
+        with suppress(OSError, ValueError):
+            found = (str(it[4][0]) for it in socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM))
+            known = dict.fromkeys((*found, *self._addresses.get(name, ())))
+            self._addresses[name] = tuple(known)[:MAX_ADDRESSES_PER_NAME]

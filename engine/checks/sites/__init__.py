@@ -1,0 +1,1 @@
+"""Probes of the sites on the map, and of the services that speak other protocols."""

@@ -1,0 +1,112 @@
+"""Decides from a probe's results whether its target is down, and when to probe again. No I/O."""
+
+from typing import NamedTuple
+
+import msgspec
+
+INTERVAL_MS, RETRY_MS, DOWN_INTERVAL_MS, KNOWN_PROBLEM_INTERVAL_MS = 30_000, 1_500, 5_000, 300_000
+CONFIRM_MS = 5_000
+"""Failures must last this long, so that a reload or a single error opens no incident."""
+NEW_OUTAGE_MS = 120_000
+MIN_RESULTS = 2
+"""This many equal results in a row change the state."""
+MAX_GAP_MS = 120_000
+"""A longer time between two updates was not monitored."""
+HOUR_MS = 3_600_000
+
+
+class ProbeResult(NamedTuple):
+    """The outcome of one probe."""
+
+    detail: str
+    is_failure: bool = False
+    is_complete: bool = False
+    """Whether a page or a greeting arrived, as opposed to a refusal or a mere connection."""
+    is_missing: bool = False
+    """Whether the page or greeting is absent. That is a failure only if it was there before."""
+    is_connected: bool = True
+    status: int = 0
+    latency_ms: int = 0
+
+
+class ProbeHistory(msgspec.Struct, omit_defaults=True):
+    """The results of one probe so far. It is stored, so that a restart forgets no outage."""
+
+    has_worked: bool = False
+    was_complete: bool = False
+    is_down: bool = False
+    since_ms: int = 0
+    """When the current state began."""
+    result: ProbeResult | None = None
+    """The newest result that agrees with the state."""
+    probed_ms: int = 0
+    contrary: int = 0
+    """The number of results in a row that contradict the state."""
+    contrary_since_ms: int = 0
+
+    def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
+        """Record a result.
+
+        Args:
+            result: The outcome of the probe.
+            now_ms: When it arrived.
+            is_certain: Whether a failure needs no time to be believed, as if the backend is dead.
+            is_proof: Whether a success comes from the target, and not from a default site.
+        """
+        fails = result.is_failure or (result.is_missing and self.was_complete)
+        if not self.probed_ms:
+            self.is_down, self.since_ms = fails, now_ms
+        if not self.contrary or not 0 <= now_ms - self.probed_ms <= MAX_GAP_MS:
+            self.contrary, self.contrary_since_ms = 0, now_ms
+        self.probed_ms = now_ms
+        if fails != self.is_down:
+            self.contrary += 1
+            has_lasted = is_certain or now_ms - self.contrary_since_ms >= CONFIRM_MS
+            if self.contrary < MIN_RESULTS or (fails and not has_lasted):
+                return
+            self.is_down, self.since_ms = fails, self.contrary_since_ms
+        self.contrary, self.result = 0, result
+        if not fails and (is_proof or now_ms - self.since_ms >= NEW_OUTAGE_MS):
+            self.has_worked = True
+            self.was_complete |= result.is_complete
+
+    @property
+    def is_known_problem(self) -> bool:
+        return self.is_down and not self.has_worked
+
+    def interval_ms(self, now_ms: int) -> int:
+        """Return the pause after the last probe."""
+        if self.contrary:
+            return RETRY_MS
+        is_new = now_ms - self.since_ms < NEW_OUTAGE_MS
+        if self.is_known_problem:
+            return INTERVAL_MS if is_new else KNOWN_PROBLEM_INTERVAL_MS
+        return (RETRY_MS if is_new else DOWN_INTERVAL_MS) if self.is_down else INTERVAL_MS
+
+
+class Uptime(msgspec.Struct, omit_defaults=True):
+    """How long a site was up, and how long it was monitored, in each of the last 24 hours."""
+
+    hours: dict[int, tuple[int, int]] = {}
+    at_ms: int = 0
+
+    def add(self, now_ms: int, *, is_up: bool) -> None:
+        """Count the time since the last call."""
+        span_ms, hour, self.at_ms = now_ms - self.at_ms, now_ms // HOUR_MS, now_ms
+        if hour not in self.hours:
+            self.hours = {key: it for key, it in self.hours.items() if 0 < hour - key < 24}
+        if 0 < span_ms <= MAX_GAP_MS:
+            up_ms, total_ms = self.hours.get(hour, (0, 0))
+            self.hours[hour] = up_ms + is_up * span_ms, total_ms + span_ms
+
+    @property
+    def permille(self) -> int | None:
+        total_ms = sum(it[1] for it in self.hours.values())
+        return 1_000 * sum(it[0] for it in self.hours.values()) // total_ms if total_ms else None
+
+
+class ProbeMemory(msgspec.Struct, omit_defaults=True):
+    """The history of each probe, and the uptime of each site."""
+
+    probes: dict[str, ProbeHistory] = {}
+    uptime: dict[str, Uptime] = {}

@@ -1,0 +1,1 @@
+"""The I/O of the probes of sites and ports."""

@@ -1,0 +1,108 @@
+"""Decides what to probe on a map. Paths come from configuration, never from visitors. No I/O."""
+
+from collections.abc import Collection, Iterator, Sequence
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from engine.checks.sites.settings import MAX_PATHS, SiteConfig
+from engine.topology.addresses import LOOPBACK_OF_WILDCARD
+from engine.topology.model import Route, Site, SystemMap
+from engine.topology.proxy.model import Address, RouteKind
+
+GREETING_PORTS = frozenset({21, 24, 25, 110, 143, 587})
+"""FTP, LMTP, SMTP, POP3 and IMAP, whose servers speak first."""
+FIRST_EPHEMERAL_PORT = 32_768
+_COUNTED_PORTS = frozenset({22, 3306, 5005, 5900, 5901, 9229})
+"""SSH, MySQL, VNC and debuggers, which count or mind a connection without a handshake."""
+
+
+class PageTarget(NamedTuple):
+    """One page of a site."""
+
+    site: Site
+    path: str
+    route: Route | None
+    """The route that most likely serves the page."""
+
+    @property
+    def key(self) -> str:
+        return f"{self.site.name}{self.path}"
+
+    @property
+    def server(self) -> str:
+        """The service to which the probe connects."""
+        return self.site.proxy
+
+    @property
+    def callees(self) -> tuple[str, ...]:
+        return self.route.callees if self.route else ()
+
+    @property
+    def has_no_backend(self) -> bool:
+        """Whether nothing is known to listen where the proxy passes the request."""
+        return bool(self.route and self.route.upstreams and not self.route.callees)
+
+    @property
+    def url(self) -> str:
+        """The URL that a visitor would request."""
+        scheme, default = ("https", 443) if self.site.is_tls else ("http", 80)
+        port = self.site.address.port if self.site.address else default
+        host = (*self.site.host_names, "localhost")[0]
+        return f"{scheme}://{host}{'' if port == default else f':{port}'}{self.path}"
+
+
+class PortTarget(NamedTuple):
+    """A TCP port of a service that no site's probe reaches."""
+
+    server: str
+    address: Address
+    callees: tuple[str, ...] = ()
+
+    @property
+    def key(self) -> str:
+        return f"{self.server} port {self.address.port}"
+
+
+def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]:
+    """Return the front page of ``site``, and the prefix of each further backend."""
+    if site.address is None:
+        return []
+    for it in settings:
+        if any(fnmatchcase(name, it.name.lower()) for name in (site.name, *site.host_names)):
+            return [PageTarget(site, path, _route_of(site, path)) for path in it.paths]
+    front = _route_of(site, "/")
+    found = {front.upstreams if front else (): PageTarget(site, "/", front)}
+    for route in sorted(site.routes, key=lambda it: len(it.path)):
+        # Beside an application, a path without a final slash may be a single action, such as a hook.
+        is_prefix = route.path.endswith("/") or not any(found)
+        if route.upstreams and route.path.startswith("/") and is_prefix:
+            found.setdefault(route.upstreams, PageTarget(site, route.path, route))
+    return list({it.path: it for it in found.values()}.values())[:MAX_PATHS]
+
+
+def _route_of(site: Site, path: str) -> Route | None:
+    matching = (it for it in site.routes if path.startswith(it.path))
+    route = max(matching, key=lambda it: (len(it.path), bool(it.upstreams)), default=None)
+    if route is not None and route.kind is not RouteKind.FILES:
+        return route
+    # The index file of a directory may be a script, which a pattern passes to a backend.
+    patterns = {
+        it.upstreams: it for it in site.routes if it.upstreams and not it.path.startswith("/")
+    }
+    return next(iter(patterns.values())) if len(patterns) == 1 else route
+
+
+def port_targets(system_map: SystemMap, checked: Collection[str]) -> Iterator[PortTarget]:
+    """Yield the mail ports, and the first port of each service that has no other check."""
+    covered = {*checked, *(name for it in system_map.sites for name in (it.proxy, *it.callees))}
+    for service in system_map.services:
+        if service.is_job or service.kind != "http":
+            continue  # A data store has checks in its own protocol.
+        addresses = {
+            it.port: Address(LOOPBACK_OF_WILDCARD.get(it.host, it.host), it.port)
+            for it in sorted((each.address for each in service.listeners), reverse=True)
+            if 0 < it.port < FIRST_EPHEMERAL_PORT and it.port not in _COUNTED_PORTS
+        }
+        others = [] if service.name in covered else sorted(addresses)[:1]
+        for port in sorted(addresses.keys() & GREETING_PORTS) or others:
+            yield PortTarget(service.name, addresses[port])

@@ -1,0 +1,53 @@
+"""Describes discovered services for the collectors of the checks."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.checks.collector import ServiceTarget
+from engine.config.services import internal_name
+from engine.core.codec import Malformed
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredService,
+    service_kind,
+)
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.resources.bindings import Binding, on_this_machine
+from engine.remediation.resources.sources import polling_groups, read_service_state
+from engine.remediation.resources.validation import read_resources
+
+
+async def read_states(services: Sequence[DiscoveredService]) -> dict[str, ObservedState]:
+    """Ask the orchestrators for the state of ``services``. A state that cannot be read is left out."""
+    bindings: dict[str, Binding] = {}
+    for it in services:
+        try:
+            bindings |= msgspec.convert(read_resources({it.name: it.resource}), dict[str, Binding])
+        except (Malformed, msgspec.ValidationError):
+            continue  # Discovery found no way to manage this service.
+    local = on_this_machine(bindings)
+    states: dict[str, object] = {}
+    for group in polling_groups(local):
+        states |= await group.look(*group.bindings)
+    for name in local.keys() - states.keys():
+        try:
+            states[name] = await read_service_state(local[name])
+        except StateUnavailableError:
+            continue
+    return {name: it for name, it in states.items() if isinstance(it, ObservedState)}
+
+
+def service_target(
+    service: DiscoveredService, state: ObservedState | None, calls: Sequence[str]
+) -> ServiceTarget:
+    """Return ``service`` with the processes of all its replicas."""
+    containers = state.containers if state is not None else ()
+    return ServiceTarget(
+        name=service.name,
+        kind=service_kind(service.program),
+        pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
+        containers=tuple(container for container, _ in containers),
+        calls=tuple(calls),
+        is_job=service.job,
+        configured_name=internal_name(service.name),
+    )

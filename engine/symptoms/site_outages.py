@@ -1,0 +1,32 @@
+"""Which services a site's outage concerns, on a server whose sites share a proxy. No I/O."""
+
+from collections.abc import Collection
+
+from engine.core.types import ServiceName
+from engine.symptoms.call_graph import with_dependencies
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.sliding_window import SlidingWindow
+
+
+def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset[ServiceName]:
+    """Return the services that the failed request needs: the proxy, its backend and what that calls."""
+    site = window.checks.sites.get(finding.site)
+    proxy = ServiceName(site.proxy) if site is not None else finding.service
+    backends = {finding.service, *finding.affected} - {proxy}
+    return with_dependencies(backends, window.manifest) | {proxy}
+
+
+def unrelated_backends(
+    window: SlidingWindow, failing: Collection[ServiceName], now_ms: int
+) -> frozenset[ServiceName]:
+    """Return the backends of the other sites, if the outage of ``failing`` is that of particular sites."""
+    own = [
+        it for it in window.checks.critical(now_ms) if it.is_site_outage and it.service in failing
+    ]
+    if not own:
+        return frozenset()
+    names = {it.site for it in own}
+    needed = frozenset(failing).union(*(services_behind(it, window) for it in own))
+    sites = window.checks.sites.values()
+    others = {name for it in sites if it.name not in names for name in it.callees}
+    return frozenset(map(ServiceName, others)) - needed

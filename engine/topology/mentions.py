@@ -1,0 +1,65 @@
+"""Finds the addresses of servers in a service's settings. No I/O.
+
+The settings contain passwords, so only hosts, ports and the paths of sockets are returned.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from itertools import islice
+
+from engine.topology.proxy.model import Address
+
+MAX_MENTIONS, MAX_LINE_CHARS = 32, 1_000
+DEFAULT_PORTS = {
+    "http": 80, "https": 443, "ws": 80, "wss": 443, "postgres": 5432, "postgresql": 5432,
+    "mysql": 3306, "mysql2": 3306, "mariadb": 3306, "redis": 6379, "rediss": 6379,
+    "mongodb": 27017, "amqp": 5672, "amqps": 5671, "smtp": 25, "smtps": 465, "ldap": 389,
+    "ldaps": 636, "nats": 4222, "memcached": 11211,
+}  # fmt: skip
+_HOST = r"(\[[\da-f:]{2,39}\]|[a-z\d][\w.-]{0,252})(?::(\d{1,5}))?"
+# Everything up to the last "@" may be a password, even if it contains a slash or a quote.
+_URL = re.compile(
+    rf"\b([a-z\d]{{2,12}})(?:\+\w+)?://(?:\S*@)?{_HOST}(?!\S*@)(?=$|[/?\s\"',;])", re.IGNORECASE
+)
+_SETTING = re.compile(
+    rf"(?:export )?[\"']?([\w.-]*?)(host(?:name)?|server|addr(?:ess)?|endpoint|port)[\"']?\s*[=:]\s*[\"']?{_HOST}[\"']?[,;]?",
+    re.IGNORECASE,
+)
+_SOCKET = re.compile(r"(?<![\w.-])(/[\w.-][\w./-]{0,100}\.sock(?:et)?)\b")
+_NOT_A_CALL = re.compile(
+    r"[^=:]*(?:origin|allow|trust|public|redirect|callback|listen|bind|no_proxy|secret|passw|token)",
+    re.IGNORECASE,
+)
+
+
+def mentioned_addresses(lines: Iterable[str]) -> frozenset[Address]:
+    """Return the addresses in variables, arguments and lines of files. Port 0 is an unknown port."""
+    texts = (it.strip() for it in lines if len(it) <= MAX_LINE_CHARS)
+    wanted = (
+        it for it in texts if not it.startswith(("#", ";", "//")) and not _NOT_A_CALL.match(it)
+    )
+    return frozenset(islice(dict.fromkeys(_addresses(wanted)), MAX_MENTIONS))
+
+
+def _addresses(lines: Iterable[str]) -> Iterator[Address]:
+    hosts: dict[str, str] = {}
+    ports: dict[str, int] = {}
+    for line in lines:
+        for scheme, host, port in _URL.findall(line):
+            yield _address(host, int(port or DEFAULT_PORTS.get(scheme.lower(), 0)))
+        yield from (Address(path=it) for it in _SOCKET.findall(line))
+        if found := _SETTING.fullmatch(line):
+            prefix, key, value, port = found.groups()
+            if key.lower() == "port" or value.isdecimal():
+                ports[prefix] = int(value[:5]) if value.isdecimal() else 0
+            elif port:
+                yield _address(value, int(port))
+            elif prefix:
+                hosts[prefix] = value
+            else:
+                yield _address(value, 0)  # The keys of different sections cannot be paired.
+    yield from (_address(host, ports.get(prefix, 0)) for prefix, host in hosts.items())
+
+
+def _address(host: str, port: int) -> Address:
+    return Address(host.strip("[]").lower(), port)

@@ -1,0 +1,40 @@
+"""Combines the maps of several machines. No I/O."""
+
+from collections.abc import Collection, Iterable
+
+from msgspec.structs import replace
+
+from engine.topology.builder import MAX_SITES
+from engine.topology.model import SystemMap
+
+
+def on_node(system_map: SystemMap, node: str, services: Collection[str]) -> SystemMap:
+    """Label a node's map with its name, and drop what it reports about other nodes' services."""
+    return replace(
+        system_map,
+        hosts=tuple(replace(it, node=node) for it in system_map.hosts[:1]),
+        sites=tuple(
+            replace(it, node=node) for it in system_map.sites[:MAX_SITES] if it.proxy in services
+        ),
+        services=tuple(
+            replace(it, node=node, instances=tuple(replace(one, node=node) for one in it.instances))
+            for it in system_map.services
+            if it.name in services
+        ),
+        connections=tuple(it for it in system_map.connections if it.caller in services),
+    )
+
+
+def combined(maps: Iterable[SystemMap]) -> SystemMap:
+    """Return one map of all machines. A site that several machines serve is listed for each."""
+    parts = list(maps)
+    return SystemMap(
+        hosts=tuple(it for part in parts for it in part.hosts),
+        sites=tuple(it for part in parts for it in part.sites),
+        services=tuple({it.name: it for part in parts for it in part.services}.values()),
+        externals=tuple({it.name: it for part in parts for it in part.externals}.values()),
+        connections=tuple(
+            {(it.caller, it.callee): it for part in parts for it in part.connections}.values()
+        ),
+        omissions=tuple(it for part in parts for it in part.omissions),
+    )

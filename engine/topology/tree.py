@@ -1,0 +1,126 @@
+"""Arranges a map as a tree, for the terminal and for screens. No I/O."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Literal, NamedTuple
+
+from engine.topology.builder import is_external
+from engine.topology.model import Connection, Omission, Route, Site, SystemMap
+from engine.topology.proxy.model import RouteKind
+
+MAX_DEPTH, MAX_LISTENERS_SHOWN = 8, 3
+
+
+class TreeNode(NamedTuple):
+    """One line of the tree. A service's dependencies are listed only where it first appears."""
+
+    kind: Literal["site", "service", "external", "route"]
+    name: str
+    detail: str = ""
+    children: tuple["TreeNode", ...] = ()
+
+
+def tree_of(system_map: SystemMap) -> list[TreeNode]:
+    """Return a node for each site, followed by the services that no site leads to."""
+    tree = _Tree(system_map)
+    roots = [tree.site(it) for it in system_map.sites]
+    called = {it.callee for it in system_map.connections}
+    rest = sorted(system_map.services, key=lambda it: (it.name in called, it.name))
+    return roots + [tree.callee(it.name, "", 0) for it in rest if it.name not in tree.listed]
+
+
+class _Tree:
+    def __init__(self, system_map: SystemMap) -> None:
+        self.listed: set[str] = set()
+        self._services = {it.name: it for it in system_map.services}
+        self._calls: dict[str, list[Connection]] = defaultdict(list)
+        routed = {(it.proxy, name) for it in system_map.sites for name in it.callees}
+        for it in system_map.connections:
+            if (it.caller, it.callee) not in routed:
+                self._calls[it.caller].append(it)
+
+    def site(self, site: Site) -> TreeNode:
+        first: dict[object, Route] = {}
+        for it in site.routes:
+            if it.path == "/" or it.kind is RouteKind.UPSTREAM:
+                first.setdefault(it.upstreams or it.kind, it)
+        port = f" on port {site.address.port}" if site.address else ""
+        detail = f"{site.proxy}, {'HTTPS' if site.is_tls else 'HTTP'}{port}"
+        return TreeNode(
+            "site",
+            site.name,
+            detail,
+            tuple(it for each in first.values() for it in self._route(each)),
+        )
+
+    def _route(self, route: Route) -> list[TreeNode]:
+        if route.callees:
+            return [self.callee(it, f"route {route.path}", 1) for it in route.callees]
+        addresses = ", ".join(map(str, route.upstreams))
+        text = {
+            RouteKind.UPSTREAM: f"no known service at {addresses}"
+            if addresses
+            else "a backend that each request selects",
+            RouteKind.FILES: f"files in {route.directory}" if route.directory else "files",
+            RouteKind.REDIRECT: "a redirect",
+            RouteKind.RESPONSE: "a response of the proxy",
+        }[route.kind]
+        return [TreeNode("route", text, f"route {route.path}")]
+
+    def callee(self, name: str, reason: str, depth: int) -> TreeNode:
+        if is_external(name):
+            return TreeNode("external", name, f"{reason}; external")
+        if name in self.listed or depth > MAX_DEPTH:
+            return TreeNode("service", name, reason)
+        self.listed.add(name)
+        calls = (
+            self.callee(it.callee, ", ".join(it.known_by), depth + 1) for it in self._calls[name]
+        )
+        return TreeNode(
+            "service", name, "; ".join(filter(None, (reason, *self._facts(name)))), tuple(calls)
+        )
+
+    def _facts(self, name: str) -> Iterator[str]:
+        if (service := self._services.get(name)) is None:
+            return
+        texts = list(
+            dict.fromkeys(
+                (it.address.path or f"port {it.address.port}")
+                + (f" of pool {it.pool}" if it.pool else "")
+                for it in sorted(
+                    service.listeners, key=lambda it: (it.address.path, it.address.port)
+                )
+            )
+        )
+        more = len(texts) - MAX_LISTENERS_SHOWN
+        yield ", ".join(texts[:MAX_LISTENERS_SHOWN]) + (f" and {more} more" if more > 0 else "")
+        yield "job" if service.is_job else ""
+        yield f"{len(service.instances)} instances" if len(service.instances) > 1 else ""
+        yield f"on node {service.node}" if service.node else ""
+
+
+def tree_lines(
+    roots: Sequence[TreeNode], state_of: Callable[[TreeNode], str] = lambda _: ""
+) -> Iterator[str]:
+    """Yield the lines of a tree. ``state_of`` gives the text that follows a node's name."""
+
+    def lines(node: TreeNode, first: str, rest: str) -> Iterator[str]:
+        parts = (node.name, state_of(node), node.detail and f"({node.detail})")
+        yield first + _printable("  ".join(filter(None, parts)))
+        for number, it in enumerate(node.children, 1):
+            branch, below = ("└─ ", "   ") if number == len(node.children) else ("├─ ", "│  ")
+            yield from lines(it, rest + branch, rest + below)
+
+    return (line for it in roots for line in lines(it, "", ""))
+
+
+def omission_lines(omissions: Iterable[Omission]) -> Iterator[str]:
+    """Yield one line for each reason, with what was left out for it."""
+    subjects: dict[str, dict[str, None]] = defaultdict(dict)
+    for it in omissions:
+        subjects[it.reason][it.subject] = None
+    return (_printable(f"{', '.join(names)}: {reason}") for reason, names in subjects.items())
+
+
+def _printable(text: str) -> str:
+    return "".join(it if it.isprintable() else " " for it in text)
