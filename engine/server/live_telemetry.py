@@ -44,6 +44,7 @@ from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.logs import LineSink
+from engine.telemetry.new_exceptions import ExceptionWatch
 from engine.telemetry.probe_schedule import RotationSlot
 from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
 from engine.telemetry.promql.releases import ImageRelease
@@ -149,10 +150,11 @@ class LiveTelemetrySources:
         self._agents = agents or settings.agents
         self._answered = HealthyOnceUrls(answered)
         self._rng = random.Random(place)
+        self._exceptions = ExceptionWatch(see)
         self._hearing = Ingest(
             {(bound.service, bound.metric): bound for bound in settings.limit},
             manifest,
-            Sinks(see, keep, remember, on_line),
+            Sinks(self._exceptions, keep, remember, on_line),
         )
         names = self._hearing.names if manifest is not None else None
         if names is not None:
@@ -224,6 +226,7 @@ class LiveTelemetrySources:
                     follow_checks(
                         self._paths.checks_socket,
                         *(self.see, self._clock, self.register, self._in_question),
+                        self._exceptions.take,
                     )
                 )
 
