@@ -75,7 +75,7 @@ class SiteCollector(Collector):
         self._pages: dict[Site, list[PageTarget]] = {}
         self._targets: dict[str, Target] = {}
         self._running: dict[str, Future[ProbeResult]] = {}
-        self._events: dict[str, object] = {}
+        self._events: dict[str, tuple[object, object]] = {}
         """For each probe, the state of its triggers when it was last sent."""
         self._traces: dict[str, int] = {}
         self._denied: set[str] = set()
@@ -138,12 +138,11 @@ class SiteCollector(Collector):
         traced_until_s = time.monotonic() + 8 * TRACE_S
         for key, history in sorted(self._memory.probes.items(), key=lambda it: it[1].probed_ms):
             target, age_ms = self._targets[key], now_ms - history.probed_ms
-            events = (
-                target,
-                [pids.get(it) for it in (target.server, *target.callees)],
-                None if history.is_known_problem else self._symptoms(target, context),
-            )
-            is_triggered = events != self._events.get(key) and age_ms >= gap_ms
+            processes = [pids.get(it) for it in (target.server, *target.callees)]
+            own, symptoms = events = (target, processes), self._symptoms(target, context)
+            last_own, last_symptoms = self._events.get(key, (None, None))
+            has_symptom = symptoms != last_symptoms and not history.is_known_problem
+            is_triggered = (own != last_own or has_symptom) and age_ms >= gap_ms
             is_due = is_triggered or not 0 <= age_ms < history.interval_ms(now_ms)
             is_idle = (is_starting or isinstance(target, PortTarget)) and not pids.get(
                 target.server
