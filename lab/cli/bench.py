@@ -49,6 +49,8 @@ SUBJECTS = (
 )
 PEERS = "peers"
 """The comparison with Netdata and Monit. ``--list`` leaves it out, because it needs both programs."""
+MAP = "map"
+"""The time to map a host. ``--list`` leaves it out, because it needs nginx."""
 ABLATION = "worth"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
@@ -60,6 +62,7 @@ DURATIONS = {
     "hindsight": "half a minute",
     "fleet": "three minutes",
     "access-logs": "one minute",
+    "map": "ten seconds",
     "year": "one minute",
     "library": "one minute",
     "council": "two minutes",
@@ -84,6 +87,7 @@ METHOD_NOTES = {
     ),
     "fleet": "Resource use of all swarm processes as reported by the kernel, per second of telemetry.",
     "access-logs": "CPU time on one core for synthetic logs; medians of the rounds.",
+    "map": "CPU time of a first map, with one process for each site; interleaved rounds, medians.",
     "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
     "library": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
     "council": (
@@ -106,7 +110,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "subject",
         nargs="?",
         action=RenamedChoice,
-        choices=(*SUBJECTS, PEERS, ABLATION),
+        choices=(*SUBJECTS, PEERS, MAP, ABLATION),
         help="run the benchmark with this name; --list shows the names",
     )
     parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
@@ -257,6 +261,10 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             from lab.bench import access_logs
 
             return [lambda: access_logs.bench(args.repeat or STARTS, sitting)]
+        case "map":
+            from lab.bench import site_map
+
+            return [lambda: site_map.bench(args.repeat or 3 * STARTS)]
         case "year":
             from lab.bench import year
 
