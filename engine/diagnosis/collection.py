@@ -56,7 +56,7 @@ from engine.symptoms.logged_causes import FAILING_RELEASE_MS, find_cause_line
 from engine.symptoms.orchestrator_findings import blocks_requests, has_failing_replica
 from engine.symptoms.persistent_slowness import may_be_only_slow
 from engine.symptoms.service_internals import settings_changed_ms
-from engine.symptoms.site_outages import unrelated_backends
+from engine.symptoms.site_outages import relaying_proxies, unrelated_backends
 from engine.symptoms.stopped_services import is_forgotten
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
@@ -154,6 +154,7 @@ def collect_ranking(
     manifest, now_ms = machine.manifest, evidence.now_ms
     among = suspects(incident, machine.open_incidents, manifest)
     among -= unrelated_backends(window, evidence.outage.services, now_ms)
+    among -= relaying_proxies(window, evidence.outage.services, now_ms)
     found = rank(window, manifest, now_ms, among, replaced)
     hypotheses = (
         weigh_by_history(found.hypotheses, incident, machine) if uses_history else found.hypotheses

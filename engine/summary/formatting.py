@@ -255,10 +255,10 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
     names = [it for it in failing_sites(account.findings) if "." in it]
     if not names:
         return text
-    if text.lower().startswith(tuple(names)):
+    if not text[1:2].isupper():
         text = text[0].lower() + text[1:]
-        if len(names) == 1:
-            return text
+    if len(names) == 1 and text.startswith(names[0]):
+        return text
     more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
     return f"{join_with_and([*names[:MAX_SITES_NAMED], *more])}: {text}"
 

@@ -118,7 +118,7 @@ def _counts(
             calm.get(service, 0), over_ms, _last_work_ms(window, manifest, service, over_ms)
         )
         if finding.is_site_outage:
-            return now_ms >= floor_ms + OUTLASTS_MS
+            return finding.onset_ms > floor_ms or now_ms >= floor_ms + OUTLASTS_MS
         if now_ms - floor_ms > TRAFFIC_MEMORY_MS:
             return True
         bad, requests = bad_requests_since(window, service, floor_ms)

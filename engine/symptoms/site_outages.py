@@ -7,6 +7,9 @@ from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
+OWN_STATUSES = frozenset({403, 404, 500})
+"""The failures that show a running service, as opposed to a proxy that cannot reach it."""
+
 
 def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset[ServiceName]:
     """Return the services that the failed request needs: the proxy, its backend and what that calls."""
@@ -30,3 +33,26 @@ def unrelated_backends(
     sites = window.checks.sites.values()
     others = {name for it in sites if it.name not in names for name in it.callees}
     return frozenset(map(ServiceName, others)) - needed
+
+
+def relaying_proxies(
+    window: SlidingWindow, failing: Collection[ServiceName], now_ms: int
+) -> frozenset[ServiceName]:
+    """Return the proxies that serve other sites, and only pass on and log the errors of ``failing``."""
+    down = {it.site: it for it in window.checks.critical(now_ms) if it.is_site_outage}
+    sites = window.checks.sites
+    own = [it for it in down.values() if it.service in failing and it.site in sites]
+    relaying = {sites[it.site].proxy for it in own if it.recorded.value == 500}
+    serving = {it.proxy for it in sites.values() if it.name not in down}
+    return frozenset(map(ServiceName, relaying & serving)) - {it.service for it in own}
+
+
+def awaits_site_probe(window: SlidingWindow, failing: Collection[ServiceName], now_ms: int) -> bool:
+    """Check whether ``failing`` serves one of several sites, and no probe shows yet which is down."""
+    sites = window.checks.sites.values()
+    if len(sites) < 2 or any(
+        it.is_site_outage and it.service in failing for it in window.checks.critical(now_ms)
+    ):
+        return False
+    serving = with_dependencies({ServiceName(it.proxy) for it in sites}, window.manifest)
+    return not serving.isdisjoint(failing)

@@ -257,18 +257,15 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             return [lambda: bench(args.repeat or STARTS, sitting)]
         case "fleet":
             return _fleets(args.services, sitting)
-        case "access-logs":
-            from lab.bench import access_logs
+        case "access-logs" | "year" as subject:
+            from lab.bench import access_logs, year
 
-            return [lambda: access_logs.bench(args.repeat or STARTS, sitting)]
+            bench = {"access-logs": access_logs.bench, "year": year.bench}[subject]
+            return [lambda: bench(args.repeat or STARTS, sitting)]
         case "map":
             from lab.bench import site_map
 
             return [lambda: site_map.bench(args.repeat or 3 * STARTS)]
-        case "year":
-            from lab.bench import year
-
-            return [lambda: year.bench(args.repeat or STARTS, sitting)]
         case "library":
             from lab.bench import runbook_search
 

@@ -12,6 +12,7 @@ from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
+from engine.symptoms.site_outages import OWN_STATUSES
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
@@ -43,6 +44,8 @@ MIN_FAILURES_BEFORE = 3
 WORKED_CHECK_MS = 10_000
 """A health check that passes this long after a restart shows that the new process has come up."""
 OLD_EDIT_MS = 60_000
+SITE_ONSET_MS = 15_000
+"""A change is recorded, and the probe that it triggers is sent, within this time."""
 _UNANSWERED = frozenset(
     {TIMEOUT, REFUSED, UNREACHABLE, CLOSED, *map(status_reason, (502, 503, 504))}
 )
@@ -121,7 +124,20 @@ class EvidenceCollector:
         self._lines_after = max(self._lines_after, self._error_lines(readings.started_ms))
         lines = None if self._lines_before is None else (self._lines_before, self._lines_after)
         status = window.status(service)
+        sites = [
+            it
+            for it in window.checks.critical(now_ms)
+            if it.is_site_outage and it.service == service
+        ]
+        broken_ms = (
+            it.seen_ms - it.onset_ms
+            for it in sites
+            if it.recorded.value in OWN_STATUSES
+            and readings.started_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
+        )
         return AgentEvidence(
+            has_site_down=bool(sites),
+            broken_site_ms=max(broken_ms, default=0),
             needs_traffic=is_http
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),
             is_up=is_up and not window.is_stale(now_ms),

@@ -35,6 +35,7 @@ from engine.core.types import (
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
 from engine.symptoms.change_suspects import requested_undo_signals
+from engine.symptoms.site_outages import awaits_site_probe
 from engine.symptoms.suppression import awaits_status
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -49,6 +50,8 @@ FURTHER_OPENS_AFTER_MS = 2_000
 """Extra wait while another incident is open, because the anomaly may be one of its symptoms."""
 AWAITS_STATUS_MS = START_OUTAGE_MS
 """Extra wait while the orchestrator does not respond, because it may be restarting the services."""
+AWAITS_SITE_MS = 8_000
+"""Extra wait on a server with several sites, so that the first notification can name the site."""
 RECLAIM_AFTER_MS = 5_000
 """A claim that the state machine has not accepted by then is repeated with the current number."""
 
@@ -124,6 +127,8 @@ class IncidentOpener:
             return  # The claim would be ignored until another incident closes.
         patience = 0 if self._role is AgentRole.DETECTION else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
+        if awaits_site_probe(self._window, {it.signal.service for it in anomalies}, now.unix_ms):
+            patience += AWAITS_SITE_MS
         if self._may_be_restart(anomalies, now):
             return
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS

@@ -100,6 +100,9 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     is_overloaded: bool = False
     """Whether the machine is too busy for latency and timeouts to mean anything."""
     failed_before: bool = False
+    has_site_down: bool = False
+    broken_site_ms: int = 0
+    """For how long the service has answered a site's probe with an error, if that began with the deployment."""
 
 
 class _RouteTest(NamedTuple):
@@ -346,7 +349,8 @@ def _harm(
         return Reason.ERRORS
     if own.effects and age_ms >= FAILING_START_MS and not _is_late(tests):
         return Reason.NEW_FINDING
-    if own.failing_checks_ms >= FAILING_START_MS:
+    has_broken_quiet_site = own.broken_site_ms >= ERRORS_LAST_MS and served.requests < MIN_REQUESTS
+    if own.failing_checks_ms >= FAILING_START_MS or (has_broken_quiet_site and not _is_late(tests)):
         return Reason.FAILED_CHECKS
     if not ready_ms:
         allowed_ms = FAILING_START_MS if own.repeats_exceptions else own.start_ms
@@ -431,7 +435,7 @@ def _doubt(
         return Reason.FAILED_BEFORE
     if not (ready_ms and own.is_up) or now_ms - own.up_ms < QUIET_MS or own.other_findings:
         return Reason.UNCLEAR
-    if own.is_rolling_out:
+    if own.is_rolling_out or own.has_site_down:
         return Reason.UNCLEAR
     if own.repeats_exceptions:
         return Reason.NEW_EXCEPTIONS
@@ -457,7 +461,7 @@ def _is_doubtful(readings: ChangeReadings, own: AgentEvidence, tests: Sequence[_
             for it in tests
         )
         or bool(own.has_crashed and readings.first_run_ms < WORKED_MS)
-        or bool(own.effects or own.failing_checks_ms)
+        or bool(own.effects or own.failing_checks_ms or own.broken_site_ms)
     )
 
 
