@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
@@ -26,6 +27,7 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.stream.state import IncidentRow, ScreenState
+from engine.summary.findings import ledger_findings
 from engine.telemetry.log_example_store import (
     FILE_NAME,
     MAX_PER_INCIDENT,
@@ -147,12 +149,16 @@ class IncidentLogs:
             return
         new_since_ms = self._opened_ms[incident.key] - LEAD_MS
         since_ms = max(now_ms - CURRENT_MS, self._earliest_ms[incident.key])
-        for service, is_evidence in _relevant_logs(incident, self._council).items():
+        logs, proxies = (
+            _relevant_logs(incident, self._council),
+            _proxy_logs(incident, self._council),
+        )
+        for service in dict.fromkeys((*logs, *proxies)):
             template = self._recent.newest_error(
-                service, since_ms, new_since_ms, only_new=not is_evidence
+                service, since_ms, new_since_ms, only_new=not logs.get(service)
             )
             example = self._recent.example(service, template)
-            if example is not None:
+            if example is not None and (service in logs or proxies[service] in example.line):
                 if (service, template) not in selected:
                     example = replace(example, is_cited=False)
                     selected[service, template] = example
@@ -175,8 +181,12 @@ class IncidentLogs:
         incident, cited = self._incident(key), self._example(key, template)
         selected = self._selected.get(key, {}).values()
         found = [cited] if cited is not None else []
-        for service in _relevant_logs(incident, self._council) if incident is not None else ():
-            found += [it for it in reversed(selected) if it.service == service]
+        if incident is not None:
+            for service in (
+                *_relevant_logs(incident, self._council),
+                *_proxy_logs(incident, self._council),
+            ):
+                found += [it for it in reversed(selected) if it.service == service]
         return next(filter(self._is_current, found), found[0] if found else None)
 
     def _source(self, key: str, example: LogExample) -> str:
@@ -253,6 +263,16 @@ def _relevant_logs(
     found: dict[str, bool] = {it.service: False for it in hypotheses}
     found.update((it.service, True) for it in signals if it.kind is SignalKind.LOGS)
     return found
+
+
+def _proxy_logs(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> dict[str, str]:
+    """Return the proxies of the incident's sites, each with a site's name. PHP logs through them."""
+    return {
+        proxy: it.object.name
+        for it in ledger_findings(incident, machine)
+        if it.check == SITE_DOWN.id
+        for proxy in machine.manifest.callers_of(it.service)
+    }
 
 
 def _cited(

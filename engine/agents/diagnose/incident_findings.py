@@ -194,7 +194,7 @@ class IncidentFindings:
                 is_user_facing(incident, manifest)
                 or not needed.isdisjoint(blamed or outage.services)
             )
-        # All sites pass through the proxy, so it connects only those that fail together.
+        # All sites pass through the proxy, so it connects only those that fail together and alike.
         proxies = {ServiceName(it.proxy) for it in sites}
         if not blamed:
             blamed = (
@@ -202,7 +202,13 @@ class IncidentFindings:
                 or {*outage.services} - proxies
                 or {*outage.services}
             )
-        if finding.onset_ms > outage.onset_ms + INTERVAL_MS:
+        is_refused = any(
+            it.is_site_outage and it.service in proxies and it.recorded.value
+            for it in self._window.checks.critical(finding.seen_ms)
+        )
+        if finding.onset_ms > outage.onset_ms + INTERVAL_MS or (
+            is_refused and finding.service not in proxies
+        ):
             blamed = blamed - proxies
         return not needed.isdisjoint(blamed)
 

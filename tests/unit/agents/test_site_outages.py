@@ -1,0 +1,99 @@
+"""On a server with several sites, one cause is one incident, and two causes are two."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.mapping.externals import UNRESPONSIVE
+from engine.checks.model import CheckedObject
+from engine.checks.sites.catalogue import SITE_DOWN
+from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.summary.builder import build_summary
+from engine.summary.findings import failing_sites
+from engine.summary.formatting import headline
+from engine.topology import model
+from engine.topology.proxy.model import RouteKind
+from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, WEB, WIKI, WORKER, Site
+
+BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.test": PROXY}
+
+
+@pytest.fixture
+def server():
+    calls = (*FLEET.call[:-1], CallSpec(PROXY, WIKI), CallSpec(PROXY, WORKER))
+    found = Site(
+        checks=CHECKS | {it.id: it for it in (SITE_DOWN, UNRESPONSIVE)},
+        fleet=replace(FLEET, call=calls),
+    )
+    for window in found.windows:
+        window.checks.sites = {
+            name: model.Site(
+                name,
+                PROXY,
+                routes=(model.Route("/", RouteKind.UPSTREAM, callees=(it,)),) * (it != PROXY),
+            )
+            for name, it in BACKENDS.items()
+        }
+    return found
+
+
+def fail(server, name, status, service=None):
+    server.find(
+        SITE_DOWN,
+        service or BACKENDS[name],
+        object=CheckedObject("site", name),
+        site=name,
+        value=status,
+    )
+    server.findings[name] = server.findings.pop(SITE_DOWN.id)
+
+
+def open_sites(server):
+    summaries = (build_summary(it, server.council) for it in server.council.open_incidents)
+    return sorted(failing_sites(it.findings) for it in summaries)
+
+
+def test_a_dead_database_is_one_incident_whose_headline_names_its_sites(server):
+    server.kill(DB)
+    server.run(3)
+    fail(server, "shop.test", 500)
+    fail(server, "admin.test", 500)
+    server.run(25)
+
+    [incident] = server.incidents
+    assert headline(build_summary(incident, server.council)).startswith(
+        "admin.test and shop.test: db crashed"
+    )
+
+
+def test_a_dead_proxy_is_one_incident(server):
+    server.kill(PROXY)
+    for name in BACKENDS:
+        fail(server, name, 0, PROXY)
+    server.run(25)
+
+    assert open_sites(server) == [sorted(BACKENDS)]
+
+
+@pytest.mark.parametrize("pause_s", [0, 20, 60])
+@pytest.mark.parametrize(("first", "status"), [("shop.test", 500), ("files.test", 403)])
+def test_two_causes_are_two_incidents_that_end_separately(server, pause_s, first, status):
+    fail(server, first, status)
+    server.run(pause_s)
+    fail(server, "wiki.test", 500)
+    server.run(40)
+    assert open_sites(server) == [[first], ["wiki.test"]]
+
+    del server.findings["wiki.test"]
+    server.run(120, step_s=2)
+    assert open_sites(server) == [[first]]
+    assert PROXY not in {it.service for it in server.actions}
+
+
+def test_an_external_dependency_is_the_cause_and_nothing_is_restarted(server):
+    server.find(UNRESPONSIVE, WEB, object=CheckedObject("external", "pay.test:443"))
+    server.run(15)
+    assert not server.incidents
+
+    fail(server, "shop.test", 504)
+    server.run(30)
+    assert (server.cause.finding.object.name, server.actions) == ("pay.test:443", [])
