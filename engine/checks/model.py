@@ -131,6 +131,7 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """Whether the collector's first run already showed the finding, so that its onset is unknown."""
     session: SessionTarget | None = None
     """The database session or client at fault, if the readings show exactly one."""
+    site: str = ""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:
