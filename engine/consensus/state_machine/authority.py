@@ -58,6 +58,10 @@ from engine.core.types import (
     MaintenanceStarted,
     MemberEnrolled,
     MemberMoved,
+    MuteEnded,
+    MuteOutlived,
+    MuteStarted,
+    MuteSuggested,
     NodeJoined,
     NoteAdded,
     Operation,
@@ -189,6 +193,10 @@ AUTHOR_KIND_OF: dict[type[Operation], AuthorKind] = {
     ClientAuthorized: AuthorKind.OPERATOR,
     WorkloadsChanged: AuthorKind.ACTUATOR,
     AttributeReported: AuthorKind.AGENT,
+    MuteStarted: AuthorKind.OPERATOR,
+    MuteEnded: AuthorKind.OPERATOR,
+    MuteSuggested: AuthorKind.AGENT,
+    MuteOutlived: AuthorKind.AGENT,
 }
 RELAYED_OPERATIONS: frozenset[type[Operation]] = frozenset(
     {IncidentAcknowledged, ExternalNoteAdded}
@@ -212,7 +220,9 @@ EXTRA_OPERATIONS: dict[AuthorKind, frozenset[type[Operation]]] = {
     AuthorKind.OPERATOR: frozenset({FactsRecorded}),
     AuthorKind.ACTUATOR: frozenset({FactsRecorded}),
     AuthorKind.PROBE: frozenset({FactsRecorded}),
-    AuthorKind.DEVICE: frozenset({AttemptApproved, IncidentAcknowledged, AutomationFrozen}),
+    AuthorKind.DEVICE: frozenset(
+        {AttemptApproved, IncidentAcknowledged, AutomationFrozen, MuteStarted, MuteEnded}
+    ),
 }
 """The operations that each kind of author may sign in addition to its own."""
 
@@ -233,6 +243,8 @@ _OBSERVER_OPERATIONS = (
     DeviceEnrolled,
 )
 _RESPONDER_OPERATIONS = (
+    MuteStarted,
+    MuteEnded,
     IncidentClosedManually,
     PlanApproved,
     PlanRejected,

@@ -141,6 +141,10 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
 
 def _forget_reports(docket: MachineState, successors: Sequence[AgentId]) -> None:
     """Remove the reports that replaced agents made, so that their successors do not inherit them."""
+    for successor in successors:
+        docket.mute_suggestions.pop(successor, None)
+        for mute in docket.mutes.values():
+            mute.over.discard(successor)
     for case in docket.cases.values():
         heard = (case.sources, case.joined, case.eased, case.outdated)
         for voices in [who for part in heard for who in part.values()]:

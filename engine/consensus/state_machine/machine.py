@@ -24,6 +24,7 @@ from engine.consensus.state_machine import (
     incident_commands,
     incident_opening,
     maintenance_windows,
+    mutes,
     observations,
     operation_sizes,
     operator_commands,
@@ -91,6 +92,10 @@ from engine.core.types import (
     MaintenanceStarted,
     MemberEnrolled,
     MemberMoved,
+    MuteEnded,
+    MuteOutlived,
+    MuteStarted,
+    MuteSuggested,
     NodeJoined,
     NoteAdded,
     Operation,
@@ -138,6 +143,8 @@ Command = (
     | IncidentClosedManually
     | MaintenanceStarted
     | MaintenanceEnded
+    | MuteStarted
+    | MuteEnded
     | ChangeDeclared
     | RevertRequested
     | IncidentDeclared
@@ -337,6 +344,10 @@ class IncidentStateMachine(MachineState):
                 plan_requests.apply_vote_reason(self, operation)
             case AttributeReported():
                 attributes.apply_attribute_report(self, operation)
+            case MuteSuggested():
+                mutes.apply_suggestion(self, operation)
+            case MuteOutlived():
+                mutes.apply_outlived_report(self, operation)
             case FactsRecorded():
                 pass  # It is recorded in the log but changes no state.
             case _:
@@ -373,6 +384,10 @@ class IncidentStateMachine(MachineState):
                 maintenance_windows.start_maintenance(self, command)
             case MaintenanceEnded():
                 maintenance_windows.end_maintenance(self, command)
+            case MuteStarted():
+                mutes.start_mute(self, command)
+            case MuteEnded():
+                mutes.end_mute(self, command)
             case ChangeDeclared():
                 service_changes.apply_declared_change(self, command)
             case RevertRequested():

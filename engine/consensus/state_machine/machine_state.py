@@ -28,6 +28,7 @@ from engine.consensus.state_machine.state import (
     IncidentLifecycleState,
     IncidentSignature,
     IncidentStatus,
+    Mute,
     PlanRequest,
     ProbeState,
     StateEvent,
@@ -45,6 +46,7 @@ from engine.core.types import (
     EquivocationProven,
     ForecastWarning,
     IncidentKey,
+    MuteSuggested,
     Operation,
     Policy,
     RemediationPlan,
@@ -70,6 +72,9 @@ LATER_FIELDS = {
     "signed_approvals": (5, 0),
     "probation": (5, 0),
     "follow_ups": (5, 0),
+    "mutes": (5, 1),
+    "mute_suggestions": (5, 1),
+    "connected_ms": (5, 1),
 }
 """The format and revision from which each later field is in digests and snapshots. Only append."""
 
@@ -158,6 +163,12 @@ class MachineState:
         """The closed incidents whose fix has helped, but has not yet lasted long enough to earn trust."""
         self.follow_ups: dict[IncidentKey, FollowUp] = {}
         """The revised diagnoses and the rejected plans of each incident."""
+        self.mutes: dict[str, Mute] = {}
+        """The mutes, known problems and false alarms, by target."""
+        self.mute_suggestions: dict[AuthorId, list[MuteSuggested]] = {}
+        """Each agent's suggestions, oldest first."""
+        self.connected_ms = 0
+        """The time of the newest ``connect`` whose known problems are all recorded."""
         self.author = AuthorId("")
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""

@@ -24,6 +24,7 @@ from engine.core.codec import digest_of, encode
 from engine.core.types import (
     Digest,
     IncidentDiagnosed,
+    MuteKind,
     PlanOutdated,
     PlanProposed,
     RemediationPlan,
@@ -83,6 +84,8 @@ def apply_proposal(docket: MachineState, operation: PlanProposed) -> None:
         raise OperationIgnored(f"the plan {objection}")
     if any(action.service in docket.planned for action in plan.actions):
         raise OperationIgnored("the plan acts on a service that is in a maintenance window")
+    if any(MuteKind.SERVICE.target(action.service) in docket.mutes for action in plan.actions):
+        raise OperationIgnored("the plan acts on a service that is muted or is a known problem")
     require_consistent_reverts(docket, plan)
     require_not_repeated(docket, incident, plan)
     if is_revised:

@@ -29,6 +29,7 @@ from engine.core.types import (
     IncidentStep,
     InstanceId,
     MaintenanceStarted,
+    MuteOrigin,
     Operation,
     OutcomeKind,
     PlanApproved,
@@ -389,6 +390,20 @@ class TimedCommand(msgspec.Struct):
     order: MaintenanceStarted | IncidentAcknowledged
     over: set[AuthorId] = set()
     """The agents that reported the command as expired."""
+
+
+class Mute(msgspec.Struct):
+    """The reason why a target causes no pages, and for how long."""
+
+    origin: MuteOrigin
+    entry: int
+    """The ledger entry that started the mute."""
+    operator: str = ""
+    until_ms: int = 0
+    """End time in Unix milliseconds, or 0 if the mute lasts until the target recovers."""
+    reason: str = ""
+    over: set[AuthorId] = set()
+    """The agents that reported the mute as over."""
 
 
 class IncidentSignature(msgspec.Struct, frozen=True):

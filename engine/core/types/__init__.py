@@ -117,6 +117,14 @@ from engine.core.types.log import (
     Signed,
     Submission,
 )
+from engine.core.types.mutes import (
+    MuteEnded,
+    MuteKind,
+    MuteOrigin,
+    MuteOutlived,
+    MuteStarted,
+    MuteSuggested,
+)
 from engine.core.types.names import (
     MAX_ITEMS,
     MAX_TEXT,
@@ -266,6 +274,12 @@ __all__ = [
     "ManualResolution",
     "MemberEnrolled",
     "MemberMoved",
+    "MuteEnded",
+    "MuteKind",
+    "MuteOrigin",
+    "MuteOutlived",
+    "MuteStarted",
+    "MuteSuggested",
     "NodeJoined",
     "NoteAdded",
     "ObjectRef",

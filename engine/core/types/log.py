@@ -50,6 +50,7 @@ from engine.core.types.incident_requests import (
     SeverityAssessed,
     SeveritySet,
 )
+from engine.core.types.mutes import MuteEnded, MuteOutlived, MuteStarted, MuteSuggested
 from engine.core.types.names import AgentId, AuthorId, Digest, IncidentKey
 from engine.core.types.node_joins import JoinTokenCreated, NodeJoined
 from engine.core.types.observations import EntryTimes, ProbeSummary
@@ -156,6 +157,10 @@ Operation = (
     | ClientAuthorized
     | WorkloadsChanged
     | AttributeReported
+    | MuteStarted
+    | MuteEnded
+    | MuteSuggested
+    | MuteOutlived
 )
 
 

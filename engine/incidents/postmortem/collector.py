@@ -41,6 +41,7 @@ MAX_CONCURRENT_INCIDENTS = 1_024
 """Maximum number of concurrent incidents that are tracked separately."""
 _GLOBAL_EVENT_KINDS = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
+    | {"muted", "unmuted"}
 )
 """The event kinds that concern every open incident."""
 

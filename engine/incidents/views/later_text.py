@@ -47,6 +47,10 @@ from engine.core.types import (
     MaintenanceStarted,
     MemberEnrolled,
     MemberMoved,
+    MuteEnded,
+    MuteOutlived,
+    MuteStarted,
+    MuteSuggested,
     NodeJoined,
     OperatorInvited,
     OperatorRole,
@@ -129,6 +133,10 @@ NewestOperation = (
     | DeviceEnrolled
     | ClientAuthorized
     | AttributeReported
+    | MuteStarted
+    | MuteEnded
+    | MuteSuggested
+    | MuteOutlived
 )
 
 
@@ -283,6 +291,19 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
         case AttributeReported():
             value = " ".join(operation.value) or "withdrawn"
             return f"{operation.name} of {operation.subject}: {value}"
+        case MuteStarted():
+            end = (
+                f"{format_utc_time(operation.until_ms)} UTC"
+                if operation.until_ms
+                else "it recovers"
+            )
+            return f"mutes {operation.target} until {end}: {operation.reason}".removesuffix(": ")
+        case MuteEnded():
+            return f"unmutes {operation.target}"
+        case MuteSuggested():
+            return f"{operation.origin.replace('-', ' ')}: {operation.target or 'no further ones'}"
+        case MuteOutlived():
+            return f"the mute of {operation.target} is over"
         case SeveritySet():
             return f"sets the severity to SEV{operation.severity}"
         case AssessmentExplained():

@@ -87,6 +87,7 @@ _SNAPSHOT_FIELDS = (
 """The attributes that are saved in a snapshot."""
 _GLOBAL_EVENT_KINDS = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
+    | {"muted", "unmuted"}
 )
 
 

@@ -77,6 +77,11 @@ from engine.core.types import (
     ManualResolution,
     MemberEnrolled,
     MemberMoved,
+    MuteEnded,
+    MuteOrigin,
+    MuteOutlived,
+    MuteStarted,
+    MuteSuggested,
     NodeJoined,
     NoteAdded,
     ObjectRef,
@@ -177,6 +182,13 @@ def is_being_undone(harness: ClusterHarness) -> None:
 PAYMENTS = ServiceName("payments")
 SMALLER = msgspec.structs.replace(MANIFEST, call=MANIFEST.call[:-1])
 CAREFUL = msgspec.structs.replace(NEWEST, most_actions=1)
+
+
+MUTED = "service:payments"
+
+
+def is_muted(harness: ClusterHarness) -> None:
+    harness.say(OPERATOR, MuteStarted(CommandId("mute"), MUTED))
 
 
 def is_paused(harness: ClusterHarness) -> None:
@@ -387,6 +399,14 @@ TABLE: dict[type[Operation], Row] = {
     ),
     MaintenanceEnded: Row(
         is_paused, lambda c, a: MaintenanceEnded(c.command(), (PAYMENTS,)), (OPERATOR,)
+    ),
+    MuteStarted: Row(nothing, lambda c, a: MuteStarted(c.command(), MUTED), (OPERATOR,)),
+    MuteEnded: Row(is_muted, lambda c, a: MuteEnded(c.command(), MUTED), (OPERATOR,)),
+    MuteSuggested: Row(
+        nothing, lambda c, a: MuteSuggested(MUTED, MuteOrigin.KNOWN_PROBLEM, 9), AGENTS
+    ),
+    MuteOutlived: Row(
+        is_muted, lambda c, a: MuteOutlived(MUTED, c.council.mutes[MUTED].entry), AGENTS
     ),
     FleetReplaced: Row(
         nothing, lambda c, a: FleetReplaced(c.command(), encode(SMALLER)), (OPERATOR,)
