@@ -21,6 +21,7 @@ from engine.stream.state import (
     StreamRow,
     SwarmRow,
     TimelineEntry,
+    WarningRow,
 )
 
 __all__ = [
@@ -47,6 +48,7 @@ _BASE_COLUMN_COUNTS: dict[type[StreamRow], int] = {
     SourceRow: 6,
     SwarmRow: 14,
     TimelineEntry: 6,
+    WarningRow: 9,
 }
 """Number of base columns of each row type. Unlisted types have only base columns."""
 _DEFAULTS: dict[type[StreamRow], dict[str, object]] = {

@@ -16,6 +16,8 @@ from engine.stream.state import (
     IncidentRow,
     LedgerRow,
     LinkRow,
+    MuteRow,
+    MuteTargetRow,
     NodeRow,
     QuestionRow,
     ServiceRow,
@@ -58,6 +60,8 @@ class Section(IntEnum):
     TRENDS = 19
     HOSTS = 20
     GAPS = 21
+    MUTES = 22
+    MUTE_TARGETS = 23
 
 
 SINGLES: dict[Section, type[StreamRow]] = {
@@ -80,6 +84,8 @@ TABLES: dict[Section, type[StreamRow]] = {
     Section.TRENDS: TrendRow,
     Section.HOSTS: HostRow,
     Section.GAPS: GapRow,
+    Section.MUTES: MuteRow,
+    Section.MUTE_TARGETS: MuteTargetRow,
 }
 LISTS: dict[Section, type[StreamRow]] = {
     Section.TIMELINE: TimelineEntry,

@@ -423,6 +423,8 @@ class WarningRow(StreamRow, frozen=True):
     """The service that has the problem. Empty if a machine has it."""
     node: str
     since_ms: int
+    mute_id: str = ""
+    """The id for the command ``mute``. It is the ``name`` of the warning's ``MuteRow``."""
 
     @property
     def statement(self) -> str:
@@ -477,6 +479,47 @@ class HostRow(StreamRow, frozen=True):
     note: str
 
 
+class _MuteSubject(StreamRow, frozen=True):
+    target: str
+    """The key in the ledger, such as ``service:api`` or ``site:shop.example``."""
+    kind: str
+    """``site``, ``service``, ``warning``, ``finding`` or ``symptom``."""
+    name: str
+    """The name or id that an operator types."""
+    problem: str
+    """What is wrong now, or empty. This is untrusted text."""
+
+    @property
+    def statement(self) -> str:
+        """The kind, the name and the problem in one line."""
+        return f"{self.kind} {self.name}{f': {self.problem}' if self.problem else ''}"
+
+
+class MuteTargetRow(_MuteSubject, frozen=True):
+    """Something that an operator can mute."""
+
+    needs_duration: bool = False
+    """Whether the agents cannot see a recovery of the target."""
+
+    @property
+    def can_recover(self) -> bool:
+        """Whether it makes sense to mute the target until it recovers."""
+        return bool(self.problem) and not self.needs_duration
+
+
+class MuteRow(_MuteSubject, frozen=True):
+    """A mute or a known problem."""
+
+    origin: str
+    """``operator``, ``known-problem``, ``false-alarm`` or, for a site, ``never-worked``."""
+    operator: str = ""
+    reason: str = ""
+    until_ms: int = 0
+    """The end of the mute, or 0 if it lasts until the target recovers."""
+    incidents: tuple[str, ...] = ()
+    """The keys of the open incidents whose pages the mute stops."""
+
+
 class GapRow(StreamRow, frozen=True):
     """Something that is not monitored, and how to change that."""
 
@@ -526,3 +569,13 @@ class ScreenState(msgspec.Struct, frozen=True):
     """The resource usage of each machine, by the keys of ``nodes``."""
     gaps: dict[str, GapRow] = {}
     """Up to 32 things that are not monitored, most important first."""
+    mutes: dict[str, MuteRow] = {}
+    """The mutes and the known problems, by target."""
+    mute_targets: dict[str, MuteTargetRow] = {}
+    """The sites, services and warnings that can be muted, by target."""
+
+    @property
+    def unmuted_warnings(self) -> list[WarningRow]:
+        """The warnings that ``mutes`` does not list."""
+        muted = {it.name for it in self.mutes.values()}
+        return [it for it in self.warnings.values() if it.mute_id not in muted]

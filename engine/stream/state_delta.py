@@ -34,6 +34,8 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
     trends, gone_trends = _changed_rows(old.trends, new.trends)
     hosts, gone_hosts = _changed_rows(old.hosts, new.hosts)
     gaps, gone_gaps = _changed_rows(old.gaps, new.gaps)
+    mutes, gone_mutes = _changed_rows(old.mutes, new.mutes)
+    mute_targets, gone_mute_targets = _changed_rows(old.mute_targets, new.mute_targets)
     dropped_entries, entries = list_delta(old.timeline, new.timeline)
     dropped_batches, batches = list_delta(old.ledger, new.ledger)
     return StateChanges(
@@ -71,6 +73,10 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
         gone_hosts=gone_hosts,
         gaps=gaps,
         gone_gaps=gone_gaps,
+        mutes=mutes,
+        gone_mutes=gone_mutes,
+        mute_targets=mute_targets,
+        gone_mute_targets=gone_mute_targets,
     )
 
 
@@ -98,6 +104,8 @@ def apply(state: ScreenState, changes: StateChanges) -> ScreenState:
         trends=_merged(state.trends, changes.trends, changes.gone_trends),
         hosts=_merged(state.hosts, changes.hosts, changes.gone_hosts),
         gaps=_merged(state.gaps, changes.gaps, changes.gone_gaps),
+        mutes=_merged(state.mutes, changes.mutes, changes.gone_mutes),
+        mute_targets=_merged(state.mute_targets, changes.mute_targets, changes.gone_mute_targets),
     )
 
 

@@ -31,6 +31,8 @@ from engine.stream.state import (
     IncidentRow,
     LedgerRow,
     LinkRow,
+    MuteRow,
+    MuteTargetRow,
     NodeRow,
     QuestionRow,
     ScreenState,
@@ -164,6 +166,10 @@ class StateChanges(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_hosts: tuple[str, ...] = ()
     gaps: dict[str, GapRow] = {}
     gone_gaps: tuple[str, ...] = ()
+    mutes: dict[str, MuteRow] = {}
+    gone_mutes: tuple[str, ...] = ()
+    mute_targets: dict[str, MuteTargetRow] = {}
+    gone_mute_targets: tuple[str, ...] = ()
 
     @property
     def only_time(self) -> bool:

@@ -39,6 +39,8 @@ from engine.stream.state import (
     HostRow,
     LedgerRow,
     LinkRow,
+    MuteRow,
+    MuteTargetRow,
     NodeRow,
     QuestionRow,
     ScreenState,
@@ -151,7 +153,7 @@ states = st.builds(
     nodes=_tables(
         st.builds(NodeRow, last_contact_ms=st.integers(0, 1 << 50), name=names, version=names)
     ),
-    warnings=_tables(st.builds(WarningRow, *[names] * 8, small)),
+    warnings=_tables(st.builds(WarningRow, *[names] * 8, small, names)),
     changes=_tables(st.builds(ChangeRow, *[names] * 3, small, *[names] * 3, small)),
     trends=_tables(
         st.builds(
@@ -164,6 +166,8 @@ states = st.builds(
         )
     ),
     hosts=_tables(st.builds(HostRow, names, st.sampled_from(Health), *[small] * 3, names, names)),
+    mutes=_tables(st.builds(MuteRow, *[names] * 7, small, st.lists(names, max_size=2).map(tuple))),
+    mute_targets=_tables(st.builds(MuteTargetRow, *[names] * 4, st.booleans())),
     gaps=_tables(st.builds(GapRow, *[names] * 4)),
     beside=_tables(
         st.builds(
@@ -256,6 +260,8 @@ FIRST_WIDTHS = {
     "trends": 7,
     "hosts": 7,
     "gaps": 4,
+    "mutes": 9,
+    "mute_targets": 5,
 }  # fmt: skip
 
 

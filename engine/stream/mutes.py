@@ -1,0 +1,39 @@
+"""The names and texts of mutes, which all UI clients share. No I/O."""
+
+from datetime import UTC, datetime, tzinfo
+
+from engine.core.codec import digest_of
+from engine.core.types import MuteKind, MuteOrigin
+from engine.stream.state import MuteRow
+
+NEVER_WORKED = "never-worked"
+"""The origin of a site that is a known problem. It is not in the ledger, and cannot be unmuted."""
+DURATIONS_S = {
+    "until it recovers": 0,
+    "for 1 hour": 3_600,
+    "for 1 day": 86_400,
+    "for 1 week": 604_800,
+}
+IF_MUTED = "It is still monitored, but causes no pages and gets no automatic fix."
+IF_UNMUTED = "If the problem still exists, you are notified."
+
+
+def short_id(key: str) -> str:
+    """Return the id by which an operator names the warning or symptom that has ``key``."""
+    return digest_of("mute", key.encode(errors="replace")).hex()[:8]
+
+
+def kind_and_name(target: str) -> tuple[str, str]:
+    """Return the kind of ``target``, and the name or id that an operator types for it."""
+    kind, _, name = target.partition(":")
+    return kind, name if kind in (MuteKind.SITE, MuteKind.SERVICE) else name.rpartition("/")[2]
+
+
+def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:
+    """Return why and for how long a target is muted, such as ``muted by ana until it recovers``."""
+    if row.origin != MuteOrigin.OPERATOR:
+        why = "false alarm" if row.origin == MuteOrigin.FALSE_ALARM else "known problem"
+        return f"{why}, muted until it recovers"
+    end = datetime.fromtimestamp(row.until_ms / 1_000, UTC).astimezone(zone)
+    until = f"{end:%b %d %H:%M %Z}" if row.until_ms else "it recovers"
+    return f"muted by {row.operator} until {until}{f': {row.reason}' if row.reason else ''}"
