@@ -66,7 +66,8 @@ def suppressed_until_ms(
     """
     found: dict[str, int] = {}
     for spec in manifest.service:
-        view = window.life(spec.name)
+        # A known problem that keeps starting must not hide the failures of other services.
+        view = None if spec.name in window.unrelated else window.life(spec.name)
         if view is None or not view.worked_ms or now_ms - view.worked_ms > REMEMBERED_MS:
             continue
         is_ours = is_mending and view.life.by is Who.SWARM
@@ -99,7 +100,7 @@ def dependents_of(manifest: Manifest, service: ServiceName) -> Sequence[ServiceN
 def is_overdue(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether ``service`` has been stopped or starting for long enough to count as an outage."""
     view = window.life(service)
-    return view is not None and view.is_overdue(now_ms)
+    return view is not None and service not in window.unrelated and view.is_overdue(now_ms)
 
 
 def overdue_starts(window: SlidingWindow, now_ms: int) -> list[ServiceName]:

@@ -28,6 +28,8 @@ from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
 from engine.telemetry.request_counts import RequestCounts, RequestStep
+from engine.topology.health import SiteHealth
+from engine.topology.model import Site
 
 REPORT_STALE_MS = 20_000
 """Age at which a report no longer describes the present. An overloaded machine reports late."""
@@ -55,6 +57,7 @@ class TrackedFinding(NamedTuple):
     session: SessionTarget | None = None
     cleanups: tuple[Cleanup, ...] = ()
     certificate_fix: CertificateFix | None = None
+    site: str = ""
 
     @property
     def service(self) -> ServiceName:
@@ -101,6 +104,8 @@ class CheckResults:
         self._reports: dict[str, tuple[int, CheckReport]] = {}
         """By node, when the newest report arrived, and that report."""
         self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
+        self.muted: frozenset[Digest] = frozenset()
+        """The muted findings that belong to no open incident."""
         self.space_freed_ms = 0
         """When a check last showed that a full filesystem has space again."""
         self.unsaved: dict[str, str] = {}
@@ -186,6 +191,7 @@ class CheckResults:
             finding.session,
             cleanups=finding.cleanups,
             certificate_fix=finding.certificate_fix,
+            site=finding.site or (finding.object.name if finding.object.kind == "site" else ""),
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:
@@ -198,8 +204,18 @@ class CheckResults:
         return [it for it in self.uncleared(now_ms) if now_ms - it.seen_ms <= REPORT_STALE_MS]
 
     def critical(self, now_ms: int) -> list[TrackedFinding]:
-        """Return the current findings that are critical."""
-        return [it for it in self.current(now_ms) if it.is_critical]
+        """Return the current findings that are critical and not muted."""
+        return [it for it in self.current(now_ms) if it.is_critical and it.digest not in self.muted]
+
+    def sites(self) -> list[Site]:
+        """Return the sites on the newest map of each machine."""
+        maps = (report.system_map for _, report in self._reports.values())
+        return [site for it in maps if it is not None for site in it.sites]
+
+    def site_health(self, now_ms: int) -> dict[str, SiteHealth]:
+        """Return the health of each site that a current report has, by name."""
+        current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
+        return {it.name: it for report in current for it in report.sites}
 
     def failed_requests(self, now_ms: int) -> list[FailedRequests]:
         """Return what has failed in access logs and has not recovered, with its ages as of ``now_ms``."""

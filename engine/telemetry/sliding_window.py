@@ -194,6 +194,8 @@ class SlidingWindow:
         """The current failure reasons of the probe and the health checks."""
         self.checks = CheckResults()
         """The findings of the direct checks, and the request counts from access logs."""
+        self.unrelated: frozenset[ServiceName] = frozenset()
+        """The muted services on which no open incident depends. Their failures are not evidence."""
         self.changes = ChangeReports()
         """The recent changes to services, with their readings and the services' states."""
         self.own_time = CpuStarvation()
@@ -718,7 +720,7 @@ class SlidingWindow:
         ``back_ms`` still counts as down.
         """
         count, since_ms = 0, now_ms
-        if not self.knows_status(service, now_ms):
+        if service in self.unrelated or not self.knows_status(service, now_ms):
             return 0, 0
         for at_ms, alive in reversed(self._alive.get(ServiceName(service), ())):
             if alive and (count or now_ms - at_ms >= back_ms):
@@ -787,6 +789,8 @@ class SlidingWindow:
         Only checks after ``since_ms`` count.
         """
         found: list[HealthCheckResult] = []
+        if service in self.unrelated:
+            return found
         since_ms = max(since_ms, now_ms - CHECK_VALID_MS)
         for seen in reversed(self._health.get(ServiceName(service), ())):
             if seen.answer is HealthCheckResult.WELL or seen.at_ms <= since_ms:

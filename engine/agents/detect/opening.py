@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from msgspec.structs import replace
 
 from engine.agents.detect import detection
+from engine.agents.detect.mute_reports import MuteReporter
 from engine.agents.detect.symptom_attribution import SymptomAttributor
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
@@ -70,6 +71,7 @@ class IncidentOpener:
         self._council = council
         self._window = window
         self.attributor = SymptomAttributor(council, window, diagnoser)
+        self.mutes = MuteReporter(agent, council, window)
         self._uneasy_since: int | None = None
         self._awaited: set[ServiceName] = set()
         self._awaited_since: int | None = None
@@ -92,6 +94,7 @@ class IncidentOpener:
             self._closed_seen, self._closed_at = self._council.closed, now.monotonic_ms
             self._over_ms = now.unix_ms
         self._over_ms = min(self._over_ms, now.unix_ms)  # The clock may have been set back.
+        self.mutes.update(now)
         yield from self._warn(now)
         waiting, manifest = self._council.open_incidents, self._council.manifest
         seen = self._anomalies(now)
@@ -102,6 +105,10 @@ class IncidentOpener:
         elif self._awaited_since is None:
             self._awaited_since = now.monotonic_ms
         self.attributor.look(seen, now)
+        self.mutes.symptoms = {
+            each.key: [it.signal for it in seen if self.attributor.explains(each, it)]
+            for each in waiting
+        }
         anomalies = [
             it for it in seen if not any(self.attributor.explains(each, it) for each in waiting)
         ]
@@ -256,7 +263,8 @@ class IncidentOpener:
 
     def _anomalies(self, now: Now) -> Sequence[Anomaly]:
         manifest = self._council.manifest
-        return detection.anomalies(self._window, manifest, now.unix_ms, self._over_ms)
+        found = detection.anomalies(self._window, manifest, now.unix_ms, self._over_ms)
+        return [it for it in found if not self.mutes.filter.of_signal(it.signal)]
 
     def _warn(self, now: Now) -> Iterator[Operation]:
         """Yield a warning for each resource forecast that the ledger does not yet have from this agent."""
@@ -286,6 +294,8 @@ class IncidentOpener:
         for forecast in forecasts.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
             if any(service in scope.shows_at for scope in scopes):
+                continue
+            if self.mutes.filter.of_signal(forecast.signal):
                 continue
             voices = self._council.warnings.get(self._council.next_key(service), {})
             near = forecast.crosses_at_ms - now.unix_ms <= forecasts.HORIZON_MS
