@@ -145,6 +145,7 @@ class AgentPlanner:
         self._diagnoser = Diagnoser(council, window, self._stopwatch, agent)
         self._diagnoses = DiagnosisReporter(council, self._diagnoser, self._once)
         self._lookout = IncidentOpener(agent, role, council, window, self._diagnoser)
+        self.mutes = self._lookout.mutes
         self._findings = self._lookout.attributor.findings
         self._reporter = FindingReporter(agent, council, window)
         self._judge = ChangeJudge(agent, council, window)
@@ -175,7 +176,9 @@ class AgentPlanner:
                 self._seen[operation.incident] = operation.anomalies
         waiting = self._council.open_incidents
         said += self._reporter.due(
-            now, [it for each in waiting for it in self._findings.findings_of(each)]
+            now,
+            [it for each in waiting for it in self._findings.findings_of(each)]
+            + self.mutes.findings,
         )
         self._endings.evidence.update(now.unix_ms)
         for incident in waiting:
@@ -198,6 +201,7 @@ class AgentPlanner:
     def _stand_by(self, epoch: str, now: Now) -> Iterator[Operation]:
         """Yield the pending operations that do not belong to an incident."""
         waiting = [
+            *self.mutes.due(now.unix_ms),
             *background_operations.due(self._council, self._window, self.agent, now.unix_ms),
             *(
                 AttributeReported(it, RECOVERY, (RecoveryStatus.LASTED.value,))
@@ -230,7 +234,7 @@ class AgentPlanner:
         yield from self._identify_cause(incident, now)
         yield from self._report_expired(incident, now)
         yield from self._rate(incident, now)
-        if self._council.worked_on(incident) is not None:
+        if self._council.worked_on(incident) is not None or self._is_fix_muted(incident):
             # The incident is waiting for an operator, so step timeouts are paused.
             self._stopwatch.begin_anew(incident, now)
             yield from self._judge_recovered(incident, now)
@@ -263,6 +267,12 @@ class AgentPlanner:
                 pass
         yield from self._judge_recovered(incident, now)
         yield from self._elapse(incident, now, needs_operator=choice.needs_operator)
+
+    def _is_fix_muted(self, incident: IncidentLifecycleState) -> bool:
+        """Check whether a mute holds back the next fix. A fix that an operator wants still runs."""
+        is_planning = incident.status in (IncidentStatus.DIAGNOSED, IncidentStatus.PROPOSED)
+        is_automatic = is_planning and not self._council.pending_requests
+        return is_automatic and bool(self.mutes.filter.of_incident(incident))
 
     # --- From a claim to a diagnosis --------------------------------------------------------------
 

@@ -83,7 +83,7 @@ def collect_evidence(
 ) -> Evidence:
     """Return the evidence for ``incident``, without a ranking of this agent's own."""
     manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
-    possible = _possible_causes(incident, machine)
+    possible = _possible_causes(incident, machine) - window.unrelated
     diagnosed = incident.last_conclusive_diagnosis
     last_agreed = diagnosed.hypotheses[0] if diagnosed is not None else None
     relevant = with_dependencies(
@@ -149,7 +149,7 @@ def collect_ranking(
     ``uses_history`` is true, because they must not decide a vote.
     """
     manifest, now_ms = machine.manifest, evidence.now_ms
-    among = suspects(incident, machine.open_incidents, manifest)
+    among = suspects(incident, machine.open_incidents, manifest) - window.unrelated
     found = rank(window, manifest, now_ms, among, replaced)
     hypotheses = (
         weigh_by_history(found.hypotheses, incident, machine) if uses_history else found.hypotheses

@@ -59,7 +59,7 @@ def is_over(
         return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes
-    apart = affected_by_others(incident, council)
+    apart = affected_by_others(incident, council) | window.unrelated
     # Another incident excuses failed calls to a service, but not the fault that opened this one.
     excused = apart & _opened_by(incident)
     if not causes and not recovery.are_healthy(window, excused, since_ms, now_ms):
