@@ -5,6 +5,7 @@ import asyncio
 import getpass
 import socket
 import sys
+import time
 from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -205,7 +206,7 @@ def run(args: argparse.Namespace) -> int:
     again = False
     if args.file.exists():
         again = bool(args.may) and is_last_requested_mode(toml_text(args.file), args.may)
-        add_to_settings(args, found, questions)
+        add_to_settings(args, found, questions, notes_problems=True)
     else:
         _write(args, found, questions)
     _offer_accounts(args, found)
@@ -307,6 +308,7 @@ async def discovery_scope(
 
 
 def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter) -> None:
+    from engine.config.discovery.known_problems import known_problem_lines, known_problems_text
     from engine.config.discovery.processes import taken_ports
     from engine.config.discovery.settings_text import free_ports, new_settings_text
 
@@ -321,6 +323,7 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
         found.promise,
         args.namespace,
     )
+    text += known_problems_text(found.services, int(time.time()), is_first=True)
     validate_settings_text(text, args.file)
     if not args.keep and not questions.agreed(
         f"Write {args.file} ({len(text.splitlines())} lines)?", default=True
@@ -328,7 +331,8 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
         raise CommandError("nothing was written")
     write_settings_text(args.file, text)
     _print_lines(
-        f"you can send traces, metrics and alerts to port {port} (docs/how-to/operations.md)"
+        *known_problem_lines(found.services),
+        f"you can send traces, metrics and alerts to port {port} (docs/how-to/operations.md)",
     )
 
 
@@ -394,10 +398,15 @@ def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container
 
 
 def add_to_settings(
-    args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter
+    args: argparse.Namespace,
+    found: "ScanResult",
+    questions: TerminalPrompter,
+    *,
+    notes_problems: bool = False,
 ) -> None:
     """Show newly discovered services, calls and probe, and add them to the settings if the user agrees."""
     from engine._compat.settings import read_aliased_toml
+    from engine.config.discovery.known_problems import known_problem_lines, known_problems_text
     from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
     from engine.config.discovery.settings_text import (
         call_text,
@@ -445,8 +454,12 @@ def add_to_settings(
         )
     elif questions.agreed(f"New: {', '.join(more)}. Add to {args.file}?", default=args.yes):
         whole = "\n\n".join([toml_text(args.file).rstrip(), *more.values()])
+        added = [it for it in new if notes_problems and it.name in more]
+        whole += known_problems_text(added, int(time.time()), is_first=False)
         validate_settings_text(whole, args.file)
         write_settings_text(args.file, whole)
+        if lines := known_problem_lines(added):
+            _print_lines(*lines)
     else:
         _print_lines(f"{args.file} was not changed. Use --yes to add the new entries")
 

@@ -55,6 +55,7 @@ from engine.remediation.resources.bindings import (
 )
 from engine.remediation.resources.validation import read_resources
 from engine.remediation.user_actions import UserAction, triggers_of
+from engine.symptoms.known_problems import KnownProblemsConfig
 from engine.telemetry.adapters import cloudwatch_settings
 from engine.telemetry.adapters.log_lines import LogFormat, level_pattern_error
 from engine.telemetry.adapters.prometheus_settings import ProbeSource, PrometheusConfig
@@ -347,6 +348,14 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The Kubernetes namespaces whose new workloads are monitored automatically."""
     recording: RecordingConfig = RecordingConfig()
     """The journal of each agent's telemetry, from which an incident can be replayed."""
+    known_problems: tuple[KnownProblemsConfig, ...] = ()
+    """What was already broken at each run of ``connect``."""
+
+    @property
+    def probe_host(self) -> str:
+        """The host name that the synthetic probe requests, or "" if there is no probe."""
+        probe = self.promise
+        return (probe.host or urlsplit(probe.url).hostname or "") if probe else ""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""

@@ -295,6 +295,9 @@ class Agent:
         """Collect this agent's telemetry, and restart the collection when the fleet changes."""
         await self._places.listen(self._bus)
         while True:
+            if self._settings is not None:
+                self._mind.mutes.known_problems = self._settings.known_problems
+                self._mind.mutes.probe_host = self._settings.probe_host
             await run_until_event(self._another_fleet, self._collect())
             if self._paths.is_isolated:
                 await asyncio.sleep(INBOX_DELAY_S)

@@ -97,6 +97,8 @@ def _state(unit: dict[str, str]) -> str:
             return "completed"
         case "inactive":
             return "stopped"
+        case "activating" if unit.get("Result", "success") != "success":
+            return "restarting"
         case "failed":
             return f"down ({unit.get('Result', 'failed')})"
         case other:
