@@ -26,6 +26,7 @@ from controlroom.console.key_bindings import KEYS, displayed_keys
 from controlroom.console.literal import plain_lines
 from controlroom.console.main_screen import MainScreen
 from controlroom.console.modals import ChoiceDialog, Details, DialogChoice
+from controlroom.console.mute_dialogs import ask_what_to_mute
 from controlroom.console.panel import Panel
 from controlroom.console.replay_screen import PastScreen
 from controlroom.console.theme import LIGHT_THEME, THEME, first_theme
@@ -44,6 +45,7 @@ FRAME_S = 0.1
 INCIDENT_ACTIONS = frozenset(
     {"approve", "refuse", "take_over", "next_incident", "undo", "acknowledge", "note", "declare"}
     | {"severity", "resolve", "false_alarm", "step", "drill", "is_that", "is_none", "is_another"}
+    | {"mute"}
 )
 """Actions that are disabled in the Deploy and History views, and in the replay of a past incident."""
 RETIRED_KEY_IDS = {
@@ -265,8 +267,8 @@ class ConsoleApp(App[ExitChoice]):
                 return row is not None
             case "next_incident":
                 return any(it is not row for it in open_incidents(self.store.shown))
-            case "declare":
-                return bool(live.services)
+            case "declare" | "mute":
+                return bool(live.mute_targets if action == "mute" else live.services)
             case "drill":
                 return not drills.drill_blocker(live)
             case "is_that" | "is_none" | "is_another":
@@ -384,6 +386,10 @@ class ConsoleApp(App[ExitChoice]):
         """Declare an incident that the agents have not detected."""
         view = self.main.view if self.main is not None else None
         self._hand.declare(view.service if isinstance(view, OverviewView) else "")
+
+    def action_mute(self) -> None:
+        """Mute or unmute a site, a service or a warning."""
+        ask_what_to_mute(self, self._hand, self.store.live)
 
     def action_severity(self) -> None:
         """Override the incident's severity."""

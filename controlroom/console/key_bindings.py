@@ -26,6 +26,7 @@ KEYS = (
     Binding("S", "severity", "Set severity", id="severity"),
     Binding("t", "take_over", "Take over", id="take-over"),
     Binding("D", "declare", "Declare an incident", id="declare"),
+    Binding("M", "mute", "Mute or unmute", id="mute"),
     Binding("u", "undo", "Undo", show=False, id="undo"),
     Binding("p", "pause", "Pause", id="pause"),
     Binding("left_square_bracket", "step(-1)", "Earlier", show=False, id="earlier"),

@@ -278,6 +278,19 @@ COMMANDS = (
         "add_list_arguments",
     ),
     Command(
+        "mute",
+        "silence a site, a service or a warning, or list the mutes and known problems",
+        "engine.cli.mute",
+        ("mute", "mute payments", "mute shop.example --for 2h --reason 'moving the site'"),
+    ),
+    Command(
+        "unmute",
+        "end a mute, or treat a known problem as a new failure",
+        "engine.cli.mute",
+        ("unmute payments",),
+        "add_unmute_arguments",
+    ),
+    Command(
         "freeze",
         "stop all automatic fixes immediately; this works even if the agents are down",
         "engine.cli.freeze",
@@ -764,6 +777,8 @@ HEADINGS = {
         "incident",
         "change",
         "maintenance",
+        "mute",
+        "unmute",
         "freeze",
         "unfreeze",
     ),

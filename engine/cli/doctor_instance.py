@@ -89,7 +89,8 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
             detail = f"requests to {link.callee} are {link.note}{since}"
             yield DoctorFinding("probe", DoctorStatus.WARN, detail, f"{COMMAND} console")
     for row in state.warnings.values():
-        yield DoctorFinding("warning", DoctorStatus.WARN, row.statement, row.next_command)
+        detail = row.statement + (f" (id {row.mute_id})" if row.mute_id else "")
+        yield DoctorFinding("warning", DoctorStatus.WARN, detail, row.next_command)
     shown = [state.incident] if state.incident is not None else []
     for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
         if not incident.closed_ms:

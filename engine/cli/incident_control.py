@@ -155,4 +155,6 @@ async def _close(client: IncidentClient, args: argparse.Namespace) -> str:
     await client.close(incident, args.how, args.note or "")
     how = "a false alarm" if args.how is ManualResolution.FALSE_ALARM else "resolved"
     again = " If the agents still see the failure, they open a new incident."
+    if args.how is ManualResolution.FALSE_ALARM:
+        again = " Its symptoms open no new incident until they have ended."
     return f"Closed incident {incident.key} as {how}.{again if incident.is_confirmed else ''}"

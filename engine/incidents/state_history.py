@@ -321,7 +321,15 @@ def _packed(state: ScreenState) -> bytes:
     """
     slo = state.slo and replace(state.slo, history=state.slo.history[-1:])
     seen = replace(
-        state, slo=slo, incident=None, timeline=(), ledger=(), changes={}, trends={}, gaps={}
+        state,
+        slo=slo,
+        incident=None,
+        timeline=(),
+        ledger=(),
+        changes={},
+        trends={},
+        gaps={},
+        mute_targets={},
     )
     return zlib.compress(_encoder.encode(seen), 1)
 

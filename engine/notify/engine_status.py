@@ -265,6 +265,8 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     cause: StatedCause | None = None
     is_revised: bool = False
     """Whether the agents have found a new cause since the escalation."""
+    muted_by: str = ""
+    """Who muted everything that fails in the incident. A mute acts as an acknowledgement."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):
@@ -277,6 +279,8 @@ class ActiveWarning(msgspec.Struct, frozen=True):
     """Whether an incident or a maintenance window holds back its first notification."""
     is_incident: bool = False
     """Whether the finding belongs to an incident, or is about to open one."""
+    has_mute: bool = False
+    """Whether a mute covers the warning. If it outlasts the mute, it is notified again."""
 
 
 class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):

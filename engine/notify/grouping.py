@@ -208,6 +208,10 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             )
             self.cases.append(case)
             self._revise(case)
+        if trouble.muted_by and (known := case.open.get(trouble.key)) is not None:
+            # A new cause, plan or severity would notify in spite of an acknowledgement.
+            case.open[trouble.key] = msgspec.structs.replace(known, muted_by=trouble.muted_by)
+            return
         self._ask(case, trouble, now_ms)
         if case.causes.is_other_failure(trouble):
             case.faults.pop(fault_of(trouble), None)
@@ -358,6 +362,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         return ", ".join(dict.fromkeys(said)) if all(said) else ""
 
     def _who_has(self, case: IncidentGroup, trouble: OpenProblem) -> str:
+        if trouble.muted_by:
+            return f"{trouble.muted_by} (muted)"
         told = self.acknowledged.get(trouble.key)
         counts = trouble.acknowledged_until_ms not in case.outdated
         return (trouble.acknowledged if counts else "") or (told.person if told is not None else "")

@@ -4,10 +4,11 @@ Warnings that arise together share one notification. It is sent once, and closed
 warnings have stayed away for a while. Its text never changes in between.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.notify.engine_status import (
     ActiveWarning,
     EngineStatusReport,
@@ -18,6 +19,7 @@ from engine.notify.engine_status import (
 from engine.notify.grouping import MAX_UNDELIVERED_MS, REGROUP_WINDOW_MS, notification_name
 from engine.notify.message import NotificationMessage, uncut_command
 from engine.stream.findings import ShownFinding
+from engine.stream.mutes import short_id
 
 GROUP_WAIT_MS = 30_000
 """How long a new warning waits for others, and for an incident that explains it."""
@@ -49,6 +51,7 @@ class _Notified(msgspec.Struct):
     """How many notifications the warning has been in."""
     absent_since_ms: int = 0
     is_cleared: bool = False
+    was_muted: bool = False
 
     @property
     def clear_delay_ms(self) -> int:
@@ -103,10 +106,12 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
 
     def _open(self, active: dict[str, ActiveWarning], cluster: str, now_ms: int) -> None:
         self.opened_ms = min(self.opened_ms, now_ms)
+        for key in active.keys() & self.notified.keys():
+            self.notified[key].was_muted |= active[key].has_mute
         self.waiting = {
             key: min(self.waiting.get(key, now_ms), now_ms)
             for key, it in active.items()
-            if not it.is_muted and not self._is_open(key)
+            if not it.is_muted and (not self._is_open(key) or self.notified[key].was_muted)
         }
         is_due = any(now_ms - it >= GROUP_WAIT_MS for it in self.waiting.values())
         is_too_soon = self.opened_ms and now_ms - self.opened_ms < GROUP_INTERVAL_MS
@@ -114,7 +119,9 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
             return
         for key in self.waiting:
             before = self.notified.pop(key, None)
-            self.notified[key] = _Notified(1 if before is None else before.times + 1)
+            self.notified[key] = _Notified(
+                1 if before is None else before.times + before.is_cleared
+            )
         findings = {key: active[key].finding for key in self.waiting}
         name = notification_name(cluster, f"warnings {now_ms}")
         self.groups.append(_WarningGroup(name, now_ms, findings))
@@ -136,7 +143,7 @@ def _message(group: _WarningGroup, fleet: str) -> NotificationMessage:
         fleet=fleet,
         stage=NotificationStage.OVER if group.ended_ms else NotificationStage.WARNING,
         title=f"{findings[0].statement}{others}",
-        facts=() if group.ended_ms else _facts(findings),
+        facts=() if group.ended_ms else _facts(group.findings),
         since_ms=min(began, default=group.opened_ms),
         ended_ms=group.ended_ms,
         settled=bool(group.ended_ms),
@@ -145,14 +152,15 @@ def _message(group: _WarningGroup, fleet: str) -> NotificationMessage:
     )
 
 
-def _facts(findings: Sequence[ShownFinding]) -> tuple[NotificationField, ...]:
+def _facts(findings: Mapping[str, ShownFinding]) -> tuple[NotificationField, ...]:
     facts = []
-    for number, it in enumerate(findings[:MAX_LISTED], 1):
+    for number, (key, it) in enumerate(list(findings.items())[:MAX_LISTED], 1):
         # The labels are keys in a webhook's body, so they must differ.
         suffix = f" {number}" if len(findings) > 1 else ""
         facts.append(NotificationField(f"{FieldLabel.FINDING}{suffix}", it.statement))
         if command := uncut_command(it.next_command):
             facts.append(NotificationField(f"{FieldLabel.NEXT_COMMAND}{suffix}", command))
+        facts.append(NotificationField(f"To mute{suffix}", f"{COMMAND} mute {short_id(key)}"))
     if (more := len(findings) - MAX_LISTED) > 0:
         facts.append(NotificationField("Not listed", f"{more} more; the console shows them"))
     return tuple(facts)

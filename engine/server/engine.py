@@ -745,6 +745,9 @@ class Engine:
             warnings += workload_warnings(
                 self._council, self._window, self._projection.resources, self._clock.unix_ms()
             )
+            mutes = self._screen.update_mutes(
+                warnings, self._findings.newest, self._clock.unix_ms()
+            )
             cleared = cleared_ids(self._council, self._window, self._clock.unix_ms())
             self._projection.warnings = warning_rows(warnings, cleared)
             situation = situation_of(
@@ -765,7 +768,9 @@ class Engine:
             ledger, ledger_remedy = self._follower.fault or ("", "")
             await self._informer.tell(
                 replace(
-                    self._nodes.notified(self._incident_logs.in_situation(situation)),
+                    self._nodes.notified(
+                        self._incident_logs.in_situation(mutes.in_situation(situation))
+                    ),
                     ready=ready,
                     disk=folder.trouble,
                     make_room=folder.remedy,
@@ -773,7 +778,7 @@ class Engine:
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
                     away=self._places.silent(),
-                    warnings=warnings,
+                    warnings=mutes.in_warnings(warnings),
                 )
             )
             await asyncio.sleep(POLL_INTERVAL_S)

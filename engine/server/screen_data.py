@@ -19,6 +19,7 @@ from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.gaps import ConfiguredMonitoring, gap_rows
 from engine.incidents.views.hosts import host_rows
 from engine.incidents.views.log_tail import LogTails
+from engine.incidents.views.mutes import MuteView
 from engine.incidents.views.service_details import service_details
 from engine.incidents.views.summaries import (
     cause_from_log_line,
@@ -26,8 +27,10 @@ from engine.incidents.views.summaries import (
     open_incident_summary,
 )
 from engine.incidents.views.trends import SPAN_MS, TrendRecorder
+from engine.notify.engine_status import ActiveWarning
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.stream.changes import ShownChange
+from engine.stream.findings import ShownFinding
 from engine.stream.queries import ServiceDetails
 from engine.stream.state import GapRow, HostRow, IncidentRow, ScreenState
 from engine.summary.builder import SummaryContext, build_summary, suspects_of
@@ -68,6 +71,7 @@ class ScreenData:
         self._briefs = BriefWriter(machine, projection.story, self._summary, window, host)
         self._summaries: dict[str, IncidentSummary] = {}
         self._slow_rows: tuple[int, dict[str, HostRow], dict[str, GapRow]] = (0, {}, {})
+        self._mutes: MuteView | None = None
         self.host = host
         self.logs = LogTails(first_number=1_000 * started_ms)
         self._recorder = DetailRecorder(history, self.logs, self.service)
@@ -94,6 +98,22 @@ class ScreenData:
                 self._summaries[row.key] = closed_incident_summary(
                     incident, self._machine, self._projection.story, impact
                 )
+
+    def update_mutes(
+        self, warnings: Sequence[ActiveWarning], texts: Mapping[str, ShownFinding], now_ms: int
+    ) -> MuteView:
+        """Rebuild the rows of the mutes and their possible targets, and return what is muted now."""
+        settings = self._settings()
+        view = self._mutes = MuteView(
+            self._machine,
+            self._window,
+            now_ms,
+            settings.probe_host if settings else "",
+            self._mutes,
+        )
+        self._projection.mute_targets = view.target_rows(warnings)
+        self._projection.mutes = view.rows(self._projection.mute_targets, texts)
+        return view
 
     def with_fleet_rows(self, state: ScreenState) -> ScreenState:
         """Return ``state`` with the trends, the hosts and the gaps."""

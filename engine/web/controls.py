@@ -4,16 +4,20 @@ Each button carries the fields that ``static/device.js`` signs, and is followed 
 its confirmation. The script copies both at the tap, so a live update cannot change what is confirmed.
 """
 
+from datetime import tzinfo
 from html import escape
 
 from engine.core.installation import COMMAND
 from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
-from engine.stream.state import IncidentRow, ScreenState
+from engine.stream.mutes import DURATIONS_S, IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
+from engine.stream.state import IncidentRow, MuteTargetRow, ScreenState
 from engine.summary.formatting import capitalize_first
 from engine.web.exchange import Session
-from engine.web.layout import code, incident_number, paragraph, text
+from engine.web.layout import code, incident_number, items, paragraph, text
 
 SHOWN_DIGEST_DIGITS = 12
+MAX_MUTE_TARGETS = 40
+"""The number of targets with buttons, failing ones first. This keeps the page small."""
 _HOW_TO_ENROL = f"<code>{COMMAND} access add-device</code>"
 
 
@@ -55,6 +59,48 @@ def fleet_controls(session: Session | None, state: ScreenState) -> str:
     if button := _freeze_button(state):
         return f'<div class="buttons">{button}</div><p class="hint">{signed_in}</p>'
     return f'<p class="hint">To unfreeze, run <code>{COMMAND} unfreeze</code>. {signed_in}</p>'
+
+
+def mute_controls(session: Session | None, state: ScreenState, zone: tzinfo | None) -> str:
+    """Render the mutes and known problems and, for an enrolled device, the buttons that change them."""
+    can_sign, entries = session is not None and bool(session.device), []
+    for it in state.mutes.values():
+        about = paragraph(capitalize_first(it.statement))
+        entry = about + paragraph(capitalize_first(describe_mute(it, zone)), "hint")
+        if can_sign and it.origin != NEVER_WORKED:
+            confirmation = f"<h1>Unmute this?</h1>{about}{paragraph(IF_UNMUTED)}"
+            button = _button("unmute", "Unmute", "", confirmation, target=it.target)
+            entry += f'<div class="buttons">{button}</div>'
+        entries.append(entry)
+    if not can_sign:
+        hint = (
+            f'<p class="hint">To mute or unmute in this browser, enrol it with {_HOW_TO_ENROL}.</p>'
+        )
+        return items(entries) + hint if entries else ""
+    others = [it for key, it in state.mute_targets.items() if key not in state.mutes]
+    others.sort(key=lambda it: (not it.problem, it.target))
+    offers = items(map(_mute_buttons, others[:MAX_MUTE_TARGETS]))
+    if len(others) > MAX_MUTE_TARGETS:
+        offers += paragraph(f"For other targets, run {COMMAND} mute NAME.", "hint")
+    summary = "<summary>Mute a site, service or warning</summary>"
+    return items(entries) + (offers and f"<details>{summary}{offers}</details>")
+
+
+def _mute_buttons(row: MuteTargetRow) -> str:
+    about = paragraph(capitalize_first(row.statement))
+    buttons = (
+        _button(
+            "mute",
+            f"Mute {label}",
+            "",
+            f"<h1>Mute this {label}?</h1>{about}{paragraph(IF_MUTED)}",
+            target=row.target,
+            seconds=str(seconds),
+        )
+        for label, seconds in DURATIONS_S.items()
+        if seconds or row.can_recover
+    )
+    return f'{about}<div class="buttons">{"".join(buttons)}</div>'
 
 
 def _freeze_button(state: ScreenState) -> str:

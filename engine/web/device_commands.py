@@ -11,6 +11,8 @@ from engine.core.types import (
     AttemptApproved,
     AutomationFrozen,
     IncidentAcknowledged,
+    MuteEnded,
+    MuteStarted,
     OperatorRole,
     Signed,
     Submission,
@@ -18,7 +20,7 @@ from engine.core.types import (
 from engine.stream.state import ScreenState
 from engine.web.exchange import Session
 
-DeviceCommand = AttemptApproved | IncidentAcknowledged | AutomationFrozen
+DeviceCommand = AttemptApproved | IncidentAcknowledged | AutomationFrozen | MuteStarted | MuteEnded
 PLAN_CHANGED = "The plan has changed or no longer waits for approval. Read the current plan, then decide again."
 
 
@@ -37,12 +39,18 @@ def read_device_command(
     ):
         raise Malformed("the device that is signed in did not sign the command")
     match submission.operations:
-        case (AttemptApproved() | IncidentAcknowledged() | AutomationFrozen() as command,):
+        case (
+            AttemptApproved()
+            | IncidentAcknowledged()
+            | AutomationFrozen()
+            | MuteStarted()
+            | MuteEnded() as command,
+        ):
             if command.command != f"{submission.author}-{submission.counter}":
                 raise Malformed("the command's id does not consist of its author and its number")
             return submission, command
         case _:
-            raise Malformed("a device can only approve, reject, acknowledge and freeze")
+            raise Malformed("a device can only approve, reject, acknowledge, mute and freeze")
 
 
 def role_objection(command: DeviceCommand, submission: Submission, config: Genesis) -> str:

@@ -52,7 +52,8 @@ class PageLoader:
         if (state := await self._feed.state()) is None:
             return self._without_engine("overview")
         buttons = controls.fleet_controls(request.session, state)
-        return overview_page(state, buttons, self._zone, self._feed.warning)
+        mutes = controls.mute_controls(request.session, state, self._zone)
+        return overview_page(state, buttons, self._zone, self._feed.warning, mutes)
 
     async def incident(self, request: WebRequest) -> Page:
         """Return the page of the incident whose number is the parameter ``id``."""

@@ -45,7 +45,7 @@ _VERDICT_TONES = {"healthy": "ok", "unhealthy": "broken"}
 
 
 def overview_page(
-    state: ScreenState, controls: str, zone: tzinfo | None, warning: str = ""
+    state: ScreenState, controls: str, zone: tzinfo | None, warning: str = "", mutes: str = ""
 ) -> Page:
     """Lay out the state of the whole fleet, with the most urgent things first."""
     incidents = [it for it in incident_rows(state) if not it.closed_ms]
@@ -63,7 +63,10 @@ def overview_page(
         (service_link(it.name), health_badge(it.health)) for it in services[MAX_CHARTED_SERVICES:]
     )
     warnings = (
-        paragraph(it.statement, "caution") + code(it.next_command) for it in state.warnings.values()
+        paragraph(it.statement, "caution")
+        + code(it.next_command)
+        + paragraph(it.mute_id and f"Id for muting: {it.mute_id}", "hint")
+        for it in state.unmuted_warnings
     )
     gaps = (paragraph(it.summary) + paragraph(it.remedy, "hint") for it in state.gaps.values())
     disabled = " disabled" if warning else ""
@@ -76,6 +79,7 @@ def overview_page(
             items(charted, "rows services") + table(("Other services", "Health"), others),
         ),
         "secondary": card("Warnings", items(warnings))
+        + card("Mutes and known problems", mutes)
         + card("Hosts", table(("Host", "CPU", "Memory", "Disk"), map(_host, state.hosts.values())))
         + card("Recent changes", change_list(state.changes.values(), zone))
         + card("Not monitored", items(gaps)),

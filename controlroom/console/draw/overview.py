@@ -27,6 +27,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.incidents import brief_of, name_of, open_incidents
 from controlroom.shared.row_accessors import suspect_of
+from engine.stream.mutes import describe_mute
 from engine.stream.state import NO_DATA, Health, HostRow, ScreenState, ServiceRow, TrendRow
 
 MAX_NAME_WIDTH = 24
@@ -199,9 +200,24 @@ def warning_lines(state: ScreenState, width: int) -> list[StyledLine]:
     """Return the warnings, newest first, each with the command to run next."""
     return [
         line
-        for row in sorted(state.warnings.values(), key=lambda it: -it.since_ms)
+        for row in sorted(state.unmuted_warnings, key=lambda it: -it.since_ms)
         for line in _item(
-            row.id, Health.WARN, row.statement, row.next_command and f"$ {row.next_command}", width
+            row.id,
+            Health.WARN,
+            row.statement + (row.mute_id and f" (id {row.mute_id})"),
+            row.next_command and f"$ {row.next_command}",
+            width,
+        )
+    ]
+
+
+def mute_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[StyledLine]:
+    """Return the mutes and the known problems, each with its reason and its end."""
+    return [
+        line
+        for row in state.mutes.values()
+        for line in _item(
+            row.target, Health.UNKNOWN, row.statement, describe_mute(row, zone), width
         )
     ]
 

@@ -16,6 +16,7 @@ _INSET = 2
 _TITLES = {
     "warnings": "warnings",
     "hosts": "hosts",
+    "mutes": "mutes and known problems",
     "recent-changes": "recent changes",
     "gaps": "not monitored",
 }
@@ -88,13 +89,17 @@ class OverviewView(View):
 
     def _paint_below(self, state: ScreenState, height: int) -> int:
         """Fill the panels below the services, and return the height that they take."""
-        has_content = [bool(state.warnings or state.hosts), bool(state.changes or state.gaps)]
+        has_content = [
+            bool(state.warnings or state.hosts),
+            bool(state.mutes or state.changes or state.gaps),
+        ]
         is_wide = self.size.width >= TWO_COLUMNS_WIDTH and all(has_content)
         self.set_class(not is_wide, "narrow")
         width = self.size.width // (2 if is_wide else 1) - _INSET
         lines = {
             "warnings": overview.warning_lines(state, width),
             "hosts": overview.host_lines(state, width),
+            "mutes": overview.mute_lines(state, width, self.context.zone),
             "recent-changes": overview.change_lines(state, width, self.context.zone),
             "gaps": overview.gap_lines(state, width),
         }

@@ -35,6 +35,8 @@ from engine.stream.state import (
     Health,
     IncidentRow,
     LinkRow,
+    MuteRow,
+    MuteTargetRow,
     ScreenState,
     ServiceRow,
     SourceRow,
@@ -118,6 +120,8 @@ class Projection:
         self.findings: FindingsByIncident = {}
         """The findings of each incident with their texts, by incident key."""
         self.warnings: dict[str, WarningRow] = {}
+        self.mutes: dict[str, MuteRow] = {}
+        self.mute_targets: dict[str, MuteTargetRow] = {}
         self.check_reports: Mapping[str, CheckReport] = {}
         """The newest check report of each machine, by node."""
         self._served = UserProbeTracker()
@@ -222,6 +226,8 @@ class Projection:
             notices=(*notices, *self._notices(swarm, alarms, now_ms))[:MAX_NOTICES],
             sources=self._source_rows(now_ms),
             warnings=self.warnings,
+            mutes=self.mutes,
+            mute_targets=self.mute_targets,
             questions=self.questions.rows(council.manifest, now_ms),
         )
 
@@ -269,6 +275,11 @@ class Projection:
                 f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are healthy"
             )
         notices += self._planned_work()
+        notices += [
+            f"incident #{key.rpartition('#')[2]} does not page, because {it.kind} {it.name} is muted"
+            for it in self.mutes.values()
+            for key in it.incidents
+        ]
         notices += blind_spots(self._window, self.resources, now_ms)
         notices += silent_sources(self._source_rows(now_ms))
         if self._probe.is_silent(now_ms):

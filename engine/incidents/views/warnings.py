@@ -10,13 +10,13 @@ from engine.core.types import FindingsRaised
 from engine.diagnosis.scope import scope_of
 from engine.notify.engine_status import ActiveWarning
 from engine.stream.findings import ShownFinding
+from engine.stream.mutes import short_id
 from engine.stream.state import WarningRow
 from engine.summary.findings import ledger_findings, registry_finding
+from engine.symptoms.mute_targets import warning_key
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_WARNINGS = 64
-_SHORT_LIVED_KINDS = frozenset({"session", "query", "client", "process", "route"})
-"""Kinds of object that come and go. Another object of such a kind continues the same warning."""
 
 
 def active_warnings(
@@ -45,9 +45,7 @@ def active_warnings(
         recorded.items(), key=lambda it: (it[0].hex() in cleared, it[1].since_ms, it[0])
     ):
         shown = texts.get(digest.hex()) or registry_finding(finding)
-        check, kind, node = CHECKS.get(finding.check), finding.object.kind, finding.object.node
-        name = "" if kind in _SHORT_LIVED_KINDS else finding.object.name
-        key = " ".join((finding.check, finding.service, node, kind, name))
+        check, node, key = CHECKS.get(finding.check), finding.object.node, warning_key(finding)
         is_incident = digest in cited or (
             shown.is_critical and (check is None or check.opens_incident)
         )
@@ -87,8 +85,10 @@ def warning_rows(
     return {
         it.id: WarningRow(
             *(it.id, it.check, it.object.kind, it.object.name, it.summary, it.next_command),
-            *(it.service, it.node, it.since_ms),
+            *(it.service, it.node, it.since_ms, short_id(key)),
         )
-        for it in (warning.finding for warning in warnings if not warning.is_incident)
+        for key, it in (
+            (warning.key, warning.finding) for warning in warnings if not warning.is_incident
+        )
         if it.id not in cleared
     }

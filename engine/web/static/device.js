@@ -13,6 +13,8 @@
     reject: "The ledger recorded your rejection.",
     acknowledge: "The ledger recorded your acknowledgement. It lasts one hour.",
     freeze: "The ledger recorded the freeze.",
+    mute: "The ledger recorded the mute.",
+    unmute: "The ledger recorded the end of the mute.",
   };
   const LINK_PROBLEMS = {
     expired: "This link has expired, or it is not valid.",
@@ -244,7 +246,7 @@
     // The actuator orders freezes by this number, so it follows the server's clock and not the phone's.
     device.counter = Math.max(device.counter + 1, values.now_ms);
     await store(CURRENT, device);
-    const whole = { ...action, untilMs: values.acknowledge_until_ms };
+    const whole = { ...action, untilMs: values.acknowledge_until_ms, nowMs: values.now_ms };
     const payload = await (await signing()).signCommand(device, values.epoch, device.counter, whole);
     return { payload, id: `${device.name}-${device.counter}` };
   }
@@ -284,10 +286,10 @@
   document.addEventListener("click", async (event) => {
     const pressed = event.target.closest("button[data-sign]");
     if (!pressed || isBusy) return;
-    const { sign: kind, incident, attempt, plan } = pressed.dataset;
+    const { sign: kind, incident, attempt, plan, target, seconds } = pressed.dataset;
     isBusy = true;
     try {
-      if (await confirmed(pressed)) await send({ kind, incident, attempt: Number(attempt), plan });
+      if (await confirmed(pressed)) await send({ kind, incident, attempt: Number(attempt), plan, target, seconds: Number(seconds) });
     } finally {
       isBusy = false;
     }

@@ -101,6 +101,15 @@ function operation(command, action) {
       return { type: "acknowledged", command, incident: text(action.incident), until_ms: count(action.untilMs) };
     case "freeze":
       return { type: "frozen", command };
+    case "mute": // The encoding omits default values.
+      return {
+        type: "muted",
+        command,
+        target: text(action.target),
+        ...(count(action.seconds) && { until_ms: count(action.nowMs + 1000 * action.seconds) }),
+      };
+    case "unmute":
+      return { type: "unmuted", command, target: text(action.target) };
     default:
       throw new TypeError(`a device cannot sign ${action.kind}`);
   }

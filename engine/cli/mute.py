@@ -1,0 +1,183 @@
+"""``mute`` and ``unmute``: silence a site, a service or a warning, and list what is silenced."""
+
+import argparse
+import json
+from collections.abc import Callable, Mapping
+from difflib import get_close_matches
+from typing import TypeVar
+
+import msgspec
+
+from engine.cli import CommandError
+from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_state import read_state
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.pause import TIMEOUT_S, parse_duration_argument
+from engine.cli.submit import fetch_config_status, submit_and_wait
+from engine.consensus.cluster.catalogues import decode_catalogue
+from engine.core.installation import COMMAND
+from engine.core.paths import DataPaths
+from engine.core.types import MAX_TEXT, MuteEnded, MuteOrigin, MuteStarted
+from engine.core.types.mutes import MAX_MUTE_MS
+from engine.stream.local_instances import EngineLocator
+from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
+from engine.stream.remote import RemoteEngine
+from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
+from engine.telemetry.log_redaction import printable
+
+__all__ = ["add_arguments", "add_unmute_arguments", "run"]
+
+Row = TypeVar("Row", MuteRow, MuteTargetRow)
+
+
+def _duration_s(text: str) -> int:
+    found = parse_duration_argument(text)
+    if not 0 < 1_000 * found <= MAX_MUTE_MS:
+        raise argparse.ArgumentTypeError(f"{text}: a mute must last between 1 second and 30 days")
+    return found
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "target",
+        nargs="?",
+        metavar="TARGET",
+        help="mute this site, service or warning id (default: list the mutes and known problems)",
+    )
+    parser.add_argument(
+        "--for",
+        dest="duration_s",
+        type=_duration_s,
+        default=0,
+        metavar="DURATION",
+        help="end the mute after this time, such as 2h or 7d (default: when the target recovers)",
+    )
+    parser.add_argument("--reason", default="", metavar="TEXT", help="record why you mute it")
+    parser.add_argument("--json", action="store_true", help="print the mutes as one JSON object")
+    add_engine_arguments(parser)
+    parser.set_defaults(unmutes=False)
+
+
+def add_unmute_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``unmute``."""
+    parser.add_argument("target", metavar="TARGET", help="unmute this site, service or id")
+    add_engine_arguments(parser)
+    parser.set_defaults(unmutes=True, duration_s=0, reason="")
+
+
+def run(args: argparse.Namespace) -> int:
+    """Start or end a mute, or list the mutes.
+
+    Raises:
+        CommandError: The target is unknown, the engine does not respond, or the agents reject the command.
+    """
+    if len(args.reason) > MAX_TEXT:
+        raise CommandError(
+            f"--reason has {len(args.reason)} characters; the limit is {MAX_TEXT}", exit_code=2
+        )
+    if args.target is None and (args.duration_s or args.reason):
+        raise CommandError("name the site, service or warning to mute", exit_code=2)
+    where = select_engine(args)
+    command = _unmute if args.unmutes else _list if args.target is None else _mute
+    run_engine_request(lambda: command(where, args))
+    return 0
+
+
+def find_target(typed: str, rows: Mapping[str, Row], what: str) -> Row:
+    """Return the row that ``typed`` names, with or without its kind.
+
+    Raises:
+        CommandError: No row or several rows have that name.
+    """
+    word = typed.lower()
+    found = [
+        it
+        for it in rows.values()
+        if word in map(str.lower, (it.name, it.target, f"{it.kind}:{it.name}"))
+    ]
+    if len(found) == 1:
+        return found[0]
+    if found:
+        choices = " or ".join(f"{it.kind}:{it.name}" for it in found)
+        raise CommandError(printable(f"{typed!r} is ambiguous. Use {choices}"), exit_code=2)
+    names = {it.name: it for it in rows.values()}
+    close = get_close_matches(word, names)
+    close += [name for name, it in names.items() if word in it.target.lower() and name not in close]
+    shown = [f"{it} ({names[it].problem or names[it].kind})" for it in (close or list(names))[:5]]
+    hint = (
+        f". {'Close matches' if close else 'Choices include'}: {', '.join(shown)}" if shown else ""
+    )
+    raise CommandError(printable(f"{typed!r} is not {what}{hint}"), exit_code=2)
+
+
+async def _state(
+    where: DataPaths | RemoteEngine,
+    until: Callable[[ScreenState], bool] = lambda it: bool(it.mute_targets),
+) -> ScreenState:
+    engine = where if isinstance(where, RemoteEngine) else EngineLocator(where.root)
+    state, why = await read_state(engine, until)
+    if state is None:
+        raise CommandError(
+            f"the engine does not respond ({why or 'timeout'}). Run: {COMMAND} doctor"
+        )
+    return state
+
+
+async def _list(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+    _print(list((await _state(where)).mutes.values()), as_json=args.json)
+
+
+def _print(rows: list[MuteRow], *, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps({"mutes": [msgspec.structs.asdict(it) for it in rows]}, indent=2))
+        return
+    lines = (f"{it.statement}\n  {describe_mute(it)}" for it in rows)
+    print(printable("\n".join(lines)) or "Nothing is muted, and there are no known problems.")
+
+
+async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+    client = OperatorClient(where)
+    catalogue = (await fetch_config_status(client)).catalogue
+    if not catalogue or not decode_catalogue(catalogue).allows(MuteStarted):
+        raise CommandError(f"mutes need ledger format 5.1. Run: {COMMAND} admin upgrade")
+    row = find_target(
+        args.target, (await _state(where)).mute_targets, "a site, a service or a warning id"
+    )
+    if row.needs_duration and not args.duration_s:
+        raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)
+    until_ms = args.duration_s and client.now_ms + 1_000 * args.duration_s
+    reason = " ".join(args.reason.split())
+    await submit_and_wait(
+        client, lambda it: MuteStarted(it, row.target, until_ms, reason), TIMEOUT_S
+    )
+    mute = MuteRow(
+        row.target,
+        row.kind,
+        row.name,
+        row.problem,
+        MuteOrigin.OPERATOR,
+        client.operator.name,
+        reason,
+        until_ms,
+    )
+    state = await _state(where, lambda it: row.target in it.mutes)
+    mute = msgspec.structs.replace(mute, incidents=state.mutes.get(row.target, mute).incidents)
+    _print([mute], as_json=args.json)
+    if args.json:
+        return
+    print(IF_MUTED)
+    muted = {key for it in state.mutes.values() for key in it.incidents}
+    for it in (state.incident, *state.beside.values()):
+        if it is not None and not it.closed_ms:
+            effect = "stays open, but no longer pages" if it.key in muted else "is not muted"
+            print(f"Incident {it.key} {effect}.")
+    if not (row.problem or until_ms):
+        print("It seems healthy, so the mute may end in a minute. To keep it longer, add --for.")
+
+
+async def _unmute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+    row = find_target(args.target, (await _state(where)).mutes, "muted")
+    if row.origin == NEVER_WORKED:
+        raise CommandError("this site has never worked. It can page once a probe has succeeded")
+    await submit_and_wait(OperatorClient(where), lambda it: MuteEnded(it, row.target), TIMEOUT_S)
+    print(printable(f"Unmuted {row.kind} {row.name}. {IF_UNMUTED}"))

@@ -1,0 +1,351 @@
+"""Five agents and the notifier respect known problems, mutes and false alarms."""
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject, FindingSeverity
+from engine.cli import CommandError
+from engine.cli.mute import find_target
+from engine.config.discovery.known_problems import known_problems_text
+from engine.config.loader import EngineSettings
+from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.mutes import MAX_MUTES
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.core.types import (
+    IncidentClosedManually,
+    ManualResolution,
+    MuteEnded,
+    MuteOrigin,
+    MuteStarted,
+    MuteSuggested,
+)
+from engine.incidents.views.mutes import MuteView
+from engine.incidents.views.situation import troubles
+from engine.incidents.views.warnings import active_warnings
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.warnings import WarningGrouper
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.symptoms.known_problems import KnownProblemsConfig
+from engine.telemetry.samples import ChecksObservation
+from engine.topology import model
+from engine.topology.health import Availability, SiteHealth
+from tests.cluster_harness import AGENTS, OPERATOR
+from tests.unit.agents.checked_site import (
+    CHECKS,
+    DB,
+    DISK,
+    FILLING,
+    FLEET,
+    LOCK,
+    PROXY,
+    QUEUE,
+    WEB,
+    WIKI,
+    WORKER,
+    Site,
+)
+
+SITE_DOWN = replace(FILLING, id="site.down")
+SITES = ("a.example", "b.example")
+
+
+class Server(Site):
+    """A fleet whose proxy serves two static sites, with the engine's view and the notifier."""
+
+    def __init__(self, **options):
+        self.known, self.view, self.sent = (), None, []
+        self.incident_groups, self.warning_groups = NotificationGrouper(), WarningGrouper()
+        super().__init__(checks={**CHECKS, SITE_DOWN.id: SITE_DOWN}, **options)
+
+    def connect(self, *services):
+        self.known = (KnownProblemsConfig(self.now_ms // 1_000, services, findings=True),)
+        self.restart_agents()
+        self.run(70)
+
+    def restart_agents(self):
+        super().restart_agents()
+        for it in self._planners:
+            it.mutes.known_problems = self.known
+
+    def run(self, seconds, step_s=2):
+        for _ in range(seconds // step_s):
+            super().run(step_s, step_s)
+            machine, window, now_ms = self.council, self.windows[0], self.now_ms
+            self.view = MuteView(machine, window, now_ms, before=self.view)
+            warnings = active_warnings(machine, window, {}, now_ms)
+            self.targets = self.view.target_rows(warnings)
+            status = self.view.in_situation(
+                EngineStatusReport(
+                    at_ms=now_ms,
+                    epoch=0,
+                    fleet="site",
+                    cluster="c",
+                    troubles=troubles(machine, window, {}, now_ms=now_ms)[0],
+                    warnings=self.view.in_warnings(warnings),
+                )
+            )
+            self.sent += self.incident_groups.step(status, (), now_ms)
+            self.warnings = self.warning_groups.step(status, now_ms)
+
+    def mute(self, name, seconds=0):
+        target = find_target(name, self.targets, "a target").target
+        self.harness.say(
+            OPERATOR,
+            MuteStarted(self.harness.command(), target, seconds and self.now_ms + 1_000 * seconds),
+        )
+        self.sent = []
+
+    def false_alarm(self):
+        (it,) = self.council.open_incidents
+        self.harness.say(
+            OPERATOR,
+            IncidentClosedManually(
+                self.harness.command(), it.key, it.version, ManualResolution.FALSE_ALARM
+            ),
+        )
+
+    def break_site(self, name):
+        self.find(SITE_DOWN, PROXY, site=name, object=CheckedObject("site", name))
+        self.findings[name] = self.findings.pop(SITE_DOWN.id)
+
+    @property
+    def has_paged(self):
+        return any(it.is_open_page for it in self.sent)
+
+    def _observe(self):
+        *others, checks = super()._observe()
+        system = model.SystemMap(sites=tuple(model.Site(it, PROXY) for it in SITES))
+        health = tuple(
+            SiteHealth(
+                it, Availability.DOWN if it in self.findings else Availability.UP, has_worked=True
+            )
+            for it in SITES
+        )
+        return [
+            *others,
+            ChecksObservation(self.now_ms, replace(checks.report, system_map=system, sites=health)),
+        ]
+
+
+def with_dead(service, **options):
+    server = Server(**options)
+    server.kill(service)
+    server.connect(service)
+    return server
+
+
+def test_a_known_problem_survives_a_reboot_in_which_it_runs_for_a_moment():
+    server = with_dead(WORKER)
+    server.restart_agents()
+    server.restart(WORKER)
+    server.run(30)
+    server.kill(WORKER)
+    server.run(80)
+    assert not server.incidents
+    assert [(it.name, it.origin) for it in server.view.rows(server.targets, {}).values()] == [
+        (WORKER, "known-problem")
+    ]
+
+
+def test_a_recovered_known_problem_that_is_down_after_a_reboot_opens_an_incident():
+    server = with_dead(WORKER)
+    server.restart(WORKER)
+    server.run(70)
+    server.kill(WORKER)
+    server.restart_agents()
+    server.run(30)
+    assert server.cause.service == WORKER
+
+
+@pytest.mark.parametrize(("result", "is_known"), [("stopped", True), (CLEAN_EXIT, False)])
+def test_a_failed_job_recovers_only_by_a_successful_run(result, is_known):
+    services = tuple(replace(it, job=it.name == WORKER) for it in FLEET.service)
+    server = with_dead(WORKER, fleet=replace(FLEET, service=services))
+    server.processes[WORKER] = ObservedState(
+        False, "next", exit=result, phase=OrchestratorPhase.ENDED
+    )
+    read = server._status
+    server._status = lambda: replace(
+        found := read(), services=tuple(replace(it, exit=result) for it in found.services)
+    )
+    server.run(70)
+    assert bool(server.council.mutes) is is_known
+
+
+def test_an_unrelated_outage_is_not_blamed_on_a_known_problem_and_ends():
+    server = with_dead(WIKI)
+    server.fail_users()
+    server.run(60)
+    assert server.cause.service != WIKI
+    assert not any(it.acknowledged for it in server.sent)
+    server.heal()
+    server.run(120)
+    assert not server.council.open_incidents
+
+
+def test_a_known_problem_that_a_failing_service_needs_is_named_but_not_fixed():
+    server = with_dead(DB)
+    server.fail_users()
+    server.run(90)
+    assert (server.cause.service, server.has_paged) == (DB, True)
+    assert not any(it.proposals for it in server.incidents[0].attempts)
+
+
+def test_an_unmuted_known_problem_opens_an_incident():
+    server = with_dead(WORKER)
+    server.harness.say(OPERATOR, MuteEnded(server.harness.command(), "service:worker"))
+    server.run(20)
+    assert server.cause.service == WORKER
+
+
+def test_known_findings_are_announced_once_and_a_warning_that_gets_critical_pages():
+    server = Server()
+    server.find(DISK, severity=FindingSeverity.WARNING, preexisting=True)
+    server.find(QUEUE, WORKER, preexisting=True)
+    server.connect()
+    assert ([len(it.warnings) for it in server.warnings], server.incidents) == ([2], [])
+    server.find(DISK)
+    server.run(60)
+    assert server.has_paged
+
+
+def test_a_mute_stops_the_pages_of_an_open_incident_until_it_expires():
+    server = Server()
+    server.fail_users()
+    server.find(LOCK, DB)
+    server.run(40)
+    assert server.has_paged
+    server.mute(DB, 100)
+    server.run(96)
+    assert {it.state for it in server.sent} == {"Acknowledged by alice (muted)"}
+    server.run(10)
+    assert server.has_paged
+
+
+@pytest.mark.parametrize("open_for_s", [0, 60])
+def test_a_muted_site_does_not_silence_another_site_of_its_proxy(open_for_s):
+    server = Server()
+    server.break_site(SITES[0])
+    server.run(open_for_s)
+    server.mute(SITES[0])
+    server.run(80)
+    assert not server.has_paged
+    server.break_site(SITES[1])
+    server.run(60)
+    assert server.has_paged
+
+
+def test_a_muted_incident_ends_without_a_page_and_so_does_its_mute():
+    server = Server()
+    server.break_site(SITES[0])
+    server.run(60)
+    server.mute(SITES[0])
+    server.run(10)
+    server.heal()
+    server.run(100)
+    assert (server.has_paged, server.sent[-1].is_over, server.council.mutes) == (False, True, {})
+
+
+def test_a_muted_warning_is_not_cleared_and_is_notified_when_the_mute_expires():
+    server = Server()
+    server.find(DISK, severity=FindingSeverity.WARNING)
+    server.run(40)
+    server.mute(server.warnings[0].facts[-1].words.split()[-1], 300)
+    server.run(290, 10)
+    assert [it.state for it in server.warnings] == ["Warning"]
+    server.run(60, 10)
+    assert [it.state for it in server.warnings] == ["Warning"] * 2
+
+
+def test_a_check_that_cannot_run_ends_no_mute():
+    server = Server()
+    server.find(QUEUE, WORKER, preexisting=True)
+    server.connect()
+    server.check_error = "denied"
+    server.restart_agents()
+    server.run(100)
+    assert server.council.mutes
+
+
+@pytest.mark.parametrize("catalogue", [RELEASED[8], RELEASED[-1]], ids=lambda it: it.label)
+def test_a_false_alarm_reopens_only_after_a_recovery(catalogue):
+    server = Server(catalogue=catalogue)
+    for count in (1, 2):
+        server.fail_users()
+        server.find(LOCK, DB)
+        server.run(40)
+        server.false_alarm()
+        server.run(80)
+        assert [it.status for it in server.incidents] == [IncidentStatus.ENDED] * count
+        server.heal()
+        server.run(80)
+
+
+@pytest.mark.parametrize(
+    "fail",
+    [
+        lambda it: it.kill(WEB),
+        lambda it: it.find(QUEUE, DB),
+        lambda it: setattr(it, "probe_failure", "HTTP status 502"),
+    ],
+)
+def test_a_different_failure_after_a_false_alarm_opens_an_incident(fail):
+    server = Server()
+    server.fail_users()
+    server.find(LOCK, DB)
+    server.run(40)
+    server.false_alarm()
+    server.run(4)
+    server.restart_agents()
+    server.run(30)
+    assert len(server.incidents) == 1
+    fail(server)
+    server.run(20)
+    assert len(server.incidents) == 2
+
+
+def test_one_agent_cannot_mute_and_operators_mutes_are_bounded():
+    harness = Server().harness
+    harness.say(AGENTS[0], MuteSuggested("service:web", MuteOrigin.KNOWN_PROBLEM, 1))
+    assert not harness.council.mutes
+    for number in range(MAX_MUTES + 1):
+        harness.say(OPERATOR, MuteStarted(harness.command(), f"site:{number}"))
+    assert len(harness.council.mutes) == MAX_MUTES
+
+
+def test_an_unknown_target_gets_close_matches():
+    with pytest.raises(CommandError, match="Close matches: worker"):
+        find_target("wroker", Server().targets, "a target")
+
+
+def test_a_false_alarm_outlasts_the_mute_of_its_incident():
+    server = Server()
+    server.find(LOCK, DB)
+    server.run(30)
+    server.mute(DB, 20)
+    server.run(10)
+    server.false_alarm()
+    server.run(40)
+    assert len(server.incidents) == 1
+
+
+def test_connect_stores_only_the_broken_services_as_known_problems():
+    states = {
+        "sync": "down (exit-code)",
+        "old": "stopped",
+        "web": "",
+        "api": "1 of 2 ready",
+        "job": "completed",
+    }
+    found = [
+        DiscoveredService(name=name, place="", resource={}, state=it) for name, it in states.items()
+    ]
+    settings = msgspec.toml.decode(
+        known_problems_text(found, 9, is_first=True), type=EngineSettings
+    )
+    assert settings.known_problems == (KnownProblemsConfig(9, ("sync", "old"), findings=True),)
+    assert not known_problems_text(found[2:], 9, is_first=False)
