@@ -84,9 +84,8 @@ def collect_evidence(
 ) -> Evidence:
     """Return the evidence for ``incident``, without a ranking of this agent's own."""
     manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
-    possible = _possible_causes(incident, machine) - unrelated_backends(
-        window, outage.services, now_ms
-    )
+    possible = _possible_causes(incident, machine) - window.unrelated
+    possible -= unrelated_backends(window, outage.services, now_ms)
     diagnosed = incident.last_conclusive_diagnosis
     last_agreed = diagnosed.hypotheses[0] if diagnosed is not None else None
     relevant = with_dependencies(
@@ -152,7 +151,7 @@ def collect_ranking(
     ``uses_history`` is true, because they must not decide a vote.
     """
     manifest, now_ms = machine.manifest, evidence.now_ms
-    among = suspects(incident, machine.open_incidents, manifest)
+    among = suspects(incident, machine.open_incidents, manifest) - window.unrelated
     among -= unrelated_backends(window, evidence.outage.services, now_ms)
     among -= relaying_proxies(window, evidence.outage.services, now_ms)
     found = rank(window, manifest, now_ms, among, replaced)
