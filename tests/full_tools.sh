@@ -11,7 +11,7 @@ fail() { echo "make test-full: $*" >&2; exit 1; }
 missing() { for it in "$@"; do command -v "${it%=*}" >/dev/null || echo "${it#*=}"; done; }
 
 debian=$(missing dockerd=docker.io containerd runc systemctl=systemd pkcheck=polkitd ip=iproute2 iptables \
-  mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light apache2=apache2-bin victoria-metrics chromium \
+  mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light apache2=apache2-bin caddy haproxy victoria-metrics chromium \
   git git-lfs sqlite3 setfacl=acl logrotate mkfs.btrfs=btrfs-progs node=nodejs jcmd=default-jdk-headless "$@")
 if [ -n "$debian" ]; then
   command -v apt-get >/dev/null || fail "install these packages first:" $debian
@@ -28,7 +28,7 @@ if [ -n "$debian" ]; then
 fi
 
 # Debian 12 has no Helm, API server or Compose 2.
-conda=$(missing kubectl=kubernetes-client kube-apiserver=kubernetes-server etcd)
+conda=$(missing kubectl=kubernetes-client kube-apiserver=kubernetes-server etcd traefik)
 [[ $(helm version --short 2>/dev/null) == v4* ]] || conda+=" kubernetes-helm=4"
 docker compose version >/dev/null 2>&1 || conda+=" docker-compose"
 if [ -n "$conda" ]; then

@@ -62,29 +62,46 @@ class ConfigFiles:
         Raises:
             Malformed: The configuration exceeds a limit.
         """
-        pending = [pattern]
-        while pending:
-            path, self._paths = pending.pop(), self._paths + 1
-            if self._paths + len(pending) > MAX_PATHS:
-                raise Malformed(f"it includes more than {MAX_PATHS:,} paths")
+        for path in self._matches(pattern):
             try:
-                if (matches := self._expand(path)) is not None:
-                    pending += sorted(matches, reverse=True)
-                    continue
                 data = self._content(path)
             except (OSError, ValueError) as error:
-                if not (
-                    isinstance(error, FileNotFoundError | NotADirectoryError)
-                    and _is_pattern(pattern)
-                ):
-                    reason = error.strerror if isinstance(error, OSError) else "invalid path"
-                    self.problems.append(f"{path[:200]!r} cannot be read: {reason}.")
+                self._report(pattern, path, error)
                 continue
             self._bytes += len(data)
             if self._bytes > MAX_BYTES:
                 raise Malformed(f"it is larger than {MAX_BYTES >> 20} MiB")
             self.read.append(path)
             yield data.decode("utf-8-sig", errors="replace")
+
+    def find(self, pattern: str) -> list[str]:
+        """Return the paths of the files that ``include`` would read.
+
+        Raises:
+            Malformed: The configuration exceeds a limit.
+        """
+        return list(filter(self.is_file, self._matches(pattern)))
+
+    def _matches(self, pattern: str) -> Iterator[str]:
+        pending = [pattern]
+        while pending:
+            path, self._paths = pending.pop(), self._paths + 1
+            if self._paths + len(pending) > MAX_PATHS:
+                raise Malformed(f"it includes more than {MAX_PATHS:,} paths")
+            try:
+                matches = self._expand(path)
+            except (OSError, ValueError) as error:
+                self._report(pattern, path, error)
+                continue
+            if matches is None:
+                yield path
+            else:
+                pending += sorted(matches, reverse=True)
+
+    def _report(self, pattern: str, path: str, error: Exception) -> None:
+        if not (isinstance(error, FileNotFoundError | NotADirectoryError) and _is_pattern(pattern)):
+            reason = error.strerror if isinstance(error, OSError) else "invalid path"
+            self.problems.append(f"{path[:200]!r} cannot be read: {reason}.")
 
     def _expand(self, path: str) -> list[str] | None:
         """Expand the first wildcard in ``path``, or list its directory. Return None for a file."""

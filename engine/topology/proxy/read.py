@@ -1,47 +1,31 @@
-"""Finds and reads the configuration of a running nginx or Apache."""
+"""Finds and reads the configuration of a running reverse proxy."""
 
 import os
-import posixpath
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import pairwise
 from pathlib import Path
 from threading import Lock
 
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.topology.proxy import apache, nginx
+from engine.topology.proxy.containers import ContainerList
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
+from engine.topology.proxy.programs import program_named
 
-_NGINX = (
-    "/etc/nginx/nginx.conf",
-    "/usr/local/nginx/conf/nginx.conf",
-    "/usr/local/openresty/nginx/conf/nginx.conf",
-)
-_APACHE = (
-    "/etc/apache2/apache2.conf",
-    "/etc/httpd/conf/httpd.conf",
-    "/etc/apache2/httpd.conf",
-    "/usr/local/apache2/conf/httpd.conf",
-)
-_DEFAULT_FILES = {
-    "nginx": _NGINX, "openresty": _NGINX[::-1], "apache2": _APACHE, "httpd": _APACHE,
-    "/usr/sbin/apach": _APACHE,  # The kernel cuts the name of a process at 15 characters.
-}  # fmt: skip
 MAX_CACHED = 64
-_cache: dict[object, tuple[ConfigFiles, ProxyConfig]] = {}
+_cache: dict[object, tuple[ConfigFiles, ContainerList, ProxyConfig]] = {}
 """The least recently used configuration comes first."""
 _cache_lock = Lock()
 
 
 def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
-    """Return the configuration of the first nginx or Apache among ``pids``, or an empty one."""
+    """Return the configuration of the first reverse proxy among ``pids``, or an empty one."""
     for process in (Path(f"/proc/{it}") for it in pids):
         try:
             program = _text(process / "comm").strip()
-            if program not in _DEFAULT_FILES:
+            if program_named(program) is None:
                 continue
             words = _text(process / "cmdline").split("\0")
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
@@ -52,8 +36,8 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
             )
         except OSError:
             continue  # The process has exited.
-        if words[0].startswith("nginx: "):  # nginx joins its arguments into one title.
-            words = words[0].split()
+        if not words[0] or words[0].startswith(("nginx: worker", "nginx: cache")):
+            continue  # Only the main process has the arguments.
         environment = {name: value for name, _, value in variables}
         return read_config(program, words, directory, environment, process / "root")
     return ProxyConfig()
@@ -63,41 +47,35 @@ def read_config(
     program: str, words: Sequence[str], directory: str, environment: Mapping[str, str], root: Path
 ) -> ProxyConfig:
     """Read the files below ``root`` of a ``program`` that was started with ``words`` in ``directory``."""
+    if words and words[0].startswith("nginx: "):  # nginx joins its arguments into one title.
+        words = words[0].split()
     key = (program, tuple(words), directory, frozenset(environment.items()), root)
     with _cache_lock:
         entry = _cache.get(key)
-    if entry is None or not entry[0].is_current():
-        files = ConfigFiles(root)
-        entry = files, _parse(program, words, directory, environment, files)
+    if entry is None or not (entry[0].is_current() and entry[1].is_current()):
+        containers = ContainerList(files := ConfigFiles(root))
+        source = ConfigSource(
+            (), files.include, words, environment, directory, files.find, containers.read
+        )
+        entry = files, containers, _parse(program, source, files)
     with _cache_lock:
         _cache.pop(key, None)
         _cache[key] = entry
         if len(_cache) > MAX_CACHED:
             del _cache[next(iter(_cache))]
-    return entry[1]
+    return entry[2]
 
 
-def _parse(
-    program: str,
-    words: Sequence[str],
-    directory: str,
-    environment: Mapping[str, str],
-    files: ConfigFiles,
-) -> ProxyConfig:
-    options, defaults = dict(pairwise(words)), _DEFAULT_FILES[program]
-    is_apache = defaults is _APACHE
-    prefix, named = (options.get(it, "") for it in (("-d", "-f") if is_apache else ("-p", "-c")))
-    base = posixpath.join(directory, prefix)
-    in_prefix = ["conf/httpd.conf" if is_apache else "conf/nginx.conf"] if prefix else []
-    candidates = [
-        posixpath.join(base, it) for it in ([named] if named else [*in_prefix, *defaults])
-    ]
-    main_file = next(filter(files.is_file, candidates), candidates[0])
-    source = ConfigSource([main_file], files.include, words, environment, base if prefix else "")
+def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
+    if (program := program_named(name)) is None:
+        return ProxyConfig()
+    source = program.locate(source, files.is_file)
     try:
-        found = apache.parse(source) if is_apache else nginx.parse(source)
+        found = program.parse(source)
     except Malformed as error:
-        return ProxyConfig(problems=(f"The configuration {main_file!r} was not read: {error}.",))
+        found = ProxyConfig(
+            problems=(f"The configuration {source.main_files[0]!r} was not read: {error}.",)
+        )
     return replace(
         found, files=tuple(dict.fromkeys(files.read)), problems=(*files.problems, *found.problems)
     )

@@ -1,7 +1,14 @@
 """What serves each path of a site, and when a configuration is read again."""
 
+import json
+from http.server import BaseHTTPRequestHandler
+from socketserver import UnixStreamServer
+
+import pytest
+
 from engine.topology.proxy.model import Address, Binding
 from tests.unit.topology.test_proxy_config import MAIN, read
+from tests.unit.topology.test_real_routes import serving
 
 
 def routes(host):
@@ -84,3 +91,73 @@ def test_a_configuration_is_parsed_again_only_after_a_change(tmp_path, monkeypat
     assert read(tmp_path, {}) is found
     (tmp_path / "sites/a").unlink()
     assert len(read(tmp_path, {}).hosts) == 1
+
+
+def test_caddy_adds_https_with_its_stored_certificate_and_a_redirect(tmp_path):
+    stored = "/var/lib/caddy/.local/share/caddy/certificates/acme/a.test/a.test.crt"
+    text = "a.test\nroot * /www\nfile_server\nphp_fastcgi unix//run/php.sock"
+    secure, plain = read(tmp_path, {"Caddyfile": text, stored[1:]: ""}, "caddy").hosts
+    assert (secure.bindings, secure.certificates) == ((Binding("", 443, is_tls=True),), (stored,))
+    assert (routes(secure), routes(plain)) == ({"/": "unix:/run/php.sock"}, {"/": "redirect"})
+
+
+def test_haproxy_has_maps_tcp_servers_and_redirects_only_without_tls(tmp_path):
+    text = """listen db\nbind :5432\nserver a db:5433\ndefaults\nmode http
+    frontend web\nbind :80\nbind :::443 ssl crt /a.pem accept-proxy
+    http-request redirect scheme https unless { ssl_fc }
+    use_backend %[req.hdr(host),lower,map(/hosts)]\nbackend app\nserver a unix@/run/a.sock"""
+    found = read(tmp_path, {"etc/haproxy/haproxy.cfg": text, "hosts": "a.test app"}, "haproxy")
+    assert [(it.bindings, routes(it)) for it in found.hosts if it.names == ("a.test",)] == [
+        ((Binding("", 80),), {"/": "redirect"}),
+        ((Binding("", 443, is_tls=True, has_proxy_protocol=True),), {"/": "unix:/run/a.sock"}),
+    ]
+    assert found.tcp_upstreams == (Address("db", 5433),)
+
+
+def test_a_labelled_container_is_an_upstream_also_while_it_is_stopped(tmp_path, monkeypatch):
+    rule = "traefik.http.routers.a.rule"
+    shop = {
+        "Id": "1", "Names": ["/shop"], "State": "running", "Ports": [{"PrivatePort": 81}],
+        "Labels": {"traefik.enable": "true", rule: "Host(`a.test`) || Host(`www.a.test`)"},
+        "NetworkSettings": {"Networks": {"db": {"IPAddress": "10.0.0.2"}, "web": {"IPAddress": "10.1.0.2"}}},
+    }  # fmt: skip
+    responses = {
+        "/containers/json?all=1": [
+            shop,
+            shop | {"Id": "2", "Names": ["/b"], "Labels": {rule: "Host(`b.test`)"}},
+        ],
+        "/containers/1/json": {"Config": {"ExposedPorts": {"81/tcp": {}}}},
+    }
+
+    class Docker(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(responses[self.path]).encode())
+
+    text = "providers: {docker: {endpoint: 'unix:///docker.sock', network: web, exposedByDefault: false}}"
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("engine.topology.proxy.containers.TIMEOUT_S", 60)
+    with serving(UnixStreamServer("docker.sock", Docker)):
+        [host] = read(tmp_path, {"traefik.yml": text}, "traefik").hosts
+        assert (host.names, routes(host)) == (("a.test", "www.a.test"), {"/": "10.1.0.2:81"})
+        shop.update(State="exited", Ports=None)
+        assert routes(read(tmp_path, {}, "traefik").hosts[0]) == {"/": "shop:81"}
+    assert "labels of the containers" in read(tmp_path, {}, "traefik").problems[0]
+
+
+@pytest.mark.parametrize(
+    ("program", "text", "problem"),
+    [
+        ("caddy", "a.test {", "not closed"),
+        ("caddy", "(a) {\nimport a\n}\nimport a", "nested"),
+        ("caddy", '{"apps": ', "syntax"),
+        ("traefik", "providers: {consul: {}}", "consul"),
+        (
+            "traefik",
+            "a: &a0 x\n" + "".join(f"a{it}: &a{it + 1} [*a{it}, *a{it}]\n" for it in range(25)),
+            "expands",
+        ),
+    ],
+)
+def test_what_is_not_understood_is_a_problem(tmp_path, program, text, problem):
+    [found] = read(tmp_path, {"Caddyfile": text, "traefik.yml": text}, program).problems
+    assert problem in found

@@ -77,22 +77,33 @@ def _write(root: Path, files: dict[str, str]) -> None:
         ("caddy run --config site", {"srv/site": "{$DOMAIN}\ntls a.pem a.key"}),
         (
             "caddy run --config c.json",
-            {"srv/c.json": '{"host": ["shop.test"], "certificate": "a.pem"}'},
+            {
+                "srv/c.json": '{"apps": {"http": {"servers": {"a": {"listen": [":443"], "routes": '
+                '[{"match": [{"host": ["shop.test"]}], "handle": [{"handler": "file_server"}]}]}}},'
+                '"tls": {"certificates": {"load_files": [{"certificate": "a.pem"}]}}}}'
+            },
         ),
         (
             "traefik",
             {
-                "etc/traefik/traefik.yml": "file:\n directory: /routes",
-                "routes/a.yml": "rule: Host(`shop.test`)\n- certFile: a.pem",
+                "etc/traefik/traefik.yml": "providers: {file: {directory: /routes}}",
+                "routes/a.yml": "http: {routers: {a: {rule: Host(`shop.test`), tls: {}}}}\n"
+                "tls: {certificates: [certFile: a.pem]}",
             },
         ),
         (
             "traefik --providers.file.filename=r.toml",
-            {"srv/r.toml": 'rule = "Host(`shop.test`)"\ncertFile = "a.pem"'},
+            {
+                "srv/r.toml": '[http.routers.a]\nrule = "Host(`shop.test`)"\ntls = {}\n'
+                '[[tls.certificates]]\ncertFile = "a.pem"'
+            },
         ),
         (
             "haproxy",
-            {"etc/haproxy/haproxy.cfg": "bind :443 ssl crt /srv/\nacl a hdr(host) -i shop.test"},
+            {
+                "etc/haproxy/haproxy.cfg": "frontend a\nmode http\nuse_backend b if a\n"
+                "bind :443 ssl crt /srv/\nacl a hdr(host) -i shop.test"
+            },
         ),
         (
             "httpd",
@@ -103,12 +114,17 @@ def _write(root: Path, files: dict[str, str]) -> None:
         ),
         (
             "nginx -p /opt -c n.conf",
-            {"opt/n.conf": "server { server_name shop.test; ssl_certificate a.pem; }"},
+            {
+                "opt/n.conf": "http { server { server_name shop.test; ssl_certificate /srv/a.pem; } }"
+            },
         ),
         (
             "envoy -c e.yaml",
             {
-                "srv/e.yaml": 'domains:\n - "shop.test"\n - "*"\ncertificate_chain:\n filename: a.pem'
+                "srv/e.yaml": "static_resources: {listeners: [filter_chains: [{filters: [typed_config: "
+                "{route_config: {virtual_hosts: [domains: [shop.test, '*']]}}], transport_socket: "
+                "{typed_config: {common_tls_context: {tls_certificates: "
+                "[certificate_chain: {filename: a.pem}]}}}}]]}"
             },
         ),
     ],
