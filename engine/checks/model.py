@@ -136,7 +136,10 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:
         """The key that identifies the same problem across successive runs of a check."""
-        return (self.check, self.service, self.object)
+        if self.site in ("", self.object.name):
+            return (self.check, self.service, self.object)
+        on_site = CheckedObject(self.object.kind, f"{self.object.name} on {self.site}")
+        return (self.check, self.service, on_site)
 
 
 class RequestTotals(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
