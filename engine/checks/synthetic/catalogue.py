@@ -6,6 +6,7 @@ from engine.checks.synthetic import certificates, flows, heartbeats, probes
 CHECKS: tuple[Check, ...] = (
     *certificates.CHECKS,
     certificates.WRONG_NAME,
+    certificates.UNTRUSTED,
     *flows.CHECKS,
     *heartbeats.CHECKS,
     *probes.CHECKS,

@@ -1,4 +1,4 @@
-"""The checks of the names and the time left on TLS certificates. No I/O."""
+"""The checks of the names, the trust and the time left on TLS certificates. No I/O."""
 
 import shlex
 from collections.abc import Iterable, Sequence
@@ -51,7 +51,19 @@ WRONG_NAME = Check(
     title="A site presents a TLS certificate for another name",
     why="Browsers refuse to connect, unless another proxy presents a valid certificate to them.",
     condition="The finding is a warning if the certificate does not cover a host name that is in "
-    "the configuration of nginx or Apache, or in `[[checks.certificate]]`.",
+    "a proxy's configuration or in `[[checks.certificate]]`. It is critical if the site has "
+    "presented a trusted certificate since monitoring began.",
+    unit="",
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.REFUSED,
+)
+UNTRUSTED = Check(
+    id="certificate.untrusted",
+    title="A site presents a TLS certificate that clients do not trust",
+    why="Clients refuse a certificate that is not valid yet or has no chain to a trusted authority.",
+    condition="The finding is critical if the site has presented a trusted certificate since "
+    "monitoring began. Otherwise it is a warning if a public authority issued the certificate. "
+    "A certificate that was always private or self-signed causes no finding.",
     unit="",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.REFUSED,
@@ -72,6 +84,8 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
     names: tuple[str, ...] = ()
     """All host names and addresses for which the certificate is valid."""
     pem: str = ""
+    is_public: bool = False
+    """Whether it has the Certificate Transparency timestamps that public authorities add."""
 
     def covers(self, host: str) -> bool:
         """Check whether the certificate is valid for a host name. A wildcard stands for one label."""
@@ -101,6 +115,7 @@ class TlsEndpoint(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the port was only found listening, so that no setting shows that it has users."""
     is_site: bool = False
     """Whether clients expect a certificate for ``server_name``."""
+    has_proxy_protocol: bool = False
 
     def rejects(self, leaf: Certificate) -> bool:
         """Check whether the site's clients refuse ``leaf`` because of its names."""
@@ -122,6 +137,11 @@ class ServedChain(msgspec.Struct, frozen=True, kw_only=True):
     fix: CertificateFix | None = None
     obstacle: str = ""
     """A sentence on why the service must not be reloaded, if that prevents a fix."""
+    distrust: str = ""
+    """Why clients reject the chain, apart from its names and its expiry."""
+    was_trusted: bool = False
+    site: str = ""
+    """The name on the map of the endpoint's site."""
 
 
 def is_tls_port(port: int) -> bool:
@@ -162,7 +182,7 @@ def may_have_users(leaf: Certificate, now_ms: int, *, was_valid: bool) -> bool:
 
 
 def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[CheckFinding, ...]:
-    """Return one finding for each wrong name and each certificate that is due, whatever presents it."""
+    """Return one finding for each wrong name, untrusted chain and due certificate, whatever presents it."""
     served = tuple(served)
     found = [
         _finding(it, certificate, now_ms)
@@ -171,6 +191,13 @@ def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[Ch
         if certificate.severity(now_ms)
     ]
     found += (_wrong_name(it) for it in served if it.endpoint.rejects(it.chain[0]))
+    found += (
+        _untrusted(it)
+        for it in served
+        if it.distrust
+        and (it.was_trusted or it.chain[0].is_public)
+        and not it.endpoint.rejects(it.chain[0])
+    )
     # The last entry of an identity wins: the worst, and among those the first that was read.
     ranked = sorted(found, key=lambda it: -it.severity)
     return tuple({it.identity: it for it in reversed(ranked)}.values())
@@ -213,12 +240,28 @@ def _wrong_name(served: ServedChain) -> CheckFinding:
     endpoint = served.endpoint
     return CheckFinding(
         check=WRONG_NAME.id,
-        severity=FindingSeverity.WARNING,
+        severity=FindingSeverity.CRITICAL if served.was_trusted else FindingSeverity.WARNING,
+        site=served.site,
         object=CheckedObject("certificate", endpoint.server_name),
         service=served.service,
         summary=f"{endpoint.server_name} at {endpoint.address} presents a certificate for "
         f"{served.chain[0].name}, which browsers reject.",
         next_command=f"{_connect_command(endpoint)} </dev/null | openssl x509 -noout -ext subjectAltName",
+    )
+
+
+def _untrusted(served: ServedChain) -> CheckFinding:
+    endpoint = served.endpoint
+    return CheckFinding(
+        check=UNTRUSTED.id,
+        severity=FindingSeverity.CRITICAL if served.was_trusted else FindingSeverity.WARNING,
+        object=CheckedObject("certificate", endpoint.server_name),
+        service=served.service,
+        site=served.site,
+        summary=f"{endpoint.server_name} at {endpoint.address} presents a certificate that clients "
+        f"reject: {served.distrust}.",
+        next_command=f"{_connect_command(endpoint)} -showcerts </dev/null",
+        details=(f"Issuer: {served.chain[0].issuer}",),
     )
 
 

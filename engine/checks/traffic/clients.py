@@ -10,6 +10,8 @@ from engine.checks.traffic.formats import Request
 MAX_AGENT_CHARS = 256
 MAX_CLIENTS = 100
 """Distinct clients are counted up to this number."""
+_NUMBERS = 1 << 48
+_NO_PEER = ("", "-")
 
 _PRIVATE = tuple(
     ipaddress.ip_network(it)
@@ -45,6 +47,11 @@ def is_robot(agent: str) -> bool:
     return _is_robot_prefix(agent[:MAX_AGENT_CHARS])
 
 
+def is_own_probe(agent: str) -> bool:
+    """Check whether the User-Agent ``agent`` is that of this product."""
+    return "incident-commander" in agent
+
+
 def is_health_path(path: str) -> bool:
     """Check whether ``path`` is a conventional address for health checks or metrics."""
     return _HEALTH_PATH.fullmatch(path) is not None
@@ -68,13 +75,15 @@ def _is_private(peer: str) -> bool:
 def _number_of(client: str) -> int:
     if ":" in client and (address := _parse_address(client)) is not None:
         client = address.packed[:8].hex() if address.version == 6 else str(address)
-    return hash(client) & ~1
+    return hash(client) % _NUMBERS
 
 
 def verified_count(clients: Iterable[int]) -> int:
-    """Count the clients that can justify an action. Claimed ones count as one, and only without others."""
+    """Count the clients that can justify an action. All those that one peer claims count as one."""
     distinct = set(clients)
-    return sum(it % 2 == 0 for it in distinct) or min(1, len(distinct))
+    claims = [divmod(~it, _NUMBERS) for it in distinct if it < 0]
+    behind_peers = min(len({name for name, _ in claims}), len({peer for _, peer in claims}))
+    return max(len(distinct) - len(claims), behind_peers)
 
 
 class ClientResolver:
@@ -84,7 +93,7 @@ class ClientResolver:
         self._trusted = [ipaddress.ip_network(it, strict=False) for it in trusted_proxies]
 
     def client_of(self, request: Request) -> int:
-        """Return the client's number, which is even. All addresses of one IPv6 /64 network are one client."""
+        """Return the client's number. All addresses of one IPv6 /64 network are one client."""
         client = request.client[:64]
         if self._trusted and request.forwarded_for:
             # Each proxy appends its peer, so entries left of the first untrusted one may be forged.
@@ -94,14 +103,14 @@ class ClientResolver:
         return _number_of(client)
 
     def claimed_client_of(self, request: Request) -> int:
-        """Like ``client_of``, but return an odd number for the client that an unlisted private proxy names."""
-        if (
-            self._trusted
-            or request.forwarded_for in ("", "-")
-            or not _is_private(request.client[:64])
+        """Like ``client_of``, but negative for a client that an unlogged or unlisted private peer names."""
+        peer = request.client[:64]
+        if request.forwarded_for in ("", "-") or (
+            peer not in _NO_PEER and (self._trusted or not _is_private(peer))
         ):
             return self.client_of(request)
-        return _number_of(request.forwarded_for.rpartition(",")[2].strip()[:64]) + 1
+        claimed = _number_of(request.forwarded_for.rpartition(",")[2].strip()[:64])
+        return ~(claimed * _NUMBERS + _number_of(peer))
 
     def _is_trusted(self, client: str) -> bool:
         address = _parse_address(client)

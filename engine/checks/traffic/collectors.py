@@ -2,6 +2,7 @@
 
 import shlex
 import threading
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
@@ -18,6 +19,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic.catalogue import CHECKS
+from engine.checks.traffic.clients import is_own_probe
 from engine.checks.traffic.coverage import unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
 from engine.checks.traffic.findings import (
@@ -35,9 +37,11 @@ from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.recent import recent_requests
 from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.settings import TrafficConfig
+from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
-from engine.checks.traffic.upstreams import Listener, Upstream, resolve_upstream
+from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_upstream
+from engine.topology.model import SystemMap
 
 MAX_LINES_PER_RUN = 10_000
 """Lines parsed in one run, shared among the logs that have more than their share."""
@@ -52,6 +56,8 @@ MAX_ROUTES_PER_SERVICE = 10
 SEARCH_INTERVAL_MS = 30_000
 QUICK_SEARCH_INTERVAL_MS = 3_000
 SAMPLING_SHOWN_MS = 60_000
+SITE_SPAN_MS = 300_000
+MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
 
@@ -97,10 +103,19 @@ class _Log:
         self.is_busy = False
         self.has_backlog = False
         self.sampled_until_ms = 0
-        self.site = ""
+        self.path = self._declared_site = ""
+        self.writers: tuple[str, ...] = ()
+        """The sites whose requests may be in the log."""
+        self._sites: ProxySites | None = None
+
+    def attribute(self, requests: list[Request], sites: ProxySites) -> None:
+        if sites is not self._sites:
+            self._sites, self.writers = sites, sites.writers(self.path, self._declared_site)
+            self.monitor.only_site = self.writers[0] if len(self.writers) == 1 else ""
+        sites.attribute(requests, self.writers)
 
     def declare(self, declared: DeclaredLog | None) -> None:
-        self.site = declared.only_site if declared else ""
+        self._declared_site, self._sites = declared.only_site if declared else "", None
         if isinstance(self.source, AccessLogFiles):
             self.source.declare(declared.parse if declared else None)
 
@@ -143,23 +158,32 @@ class TrafficCollector(Collector):
         self._resolved_ms = 0
         self._totals: dict[tuple[str, str], list[float]] = {}
         self._routes: tuple[int, tuple[RouteReading, ...]] = (0, ())
+        self._map = SystemMap()
+        self._sites: dict[str, ProxySites] = {}
+        self._counted_bin = -1
+        # Any thread may read these two, because they are replaced and never changed.
+        self.site_requests: Mapping[str, tuple[int, int]] = {}
+        """The visitors' requests and failures in five minutes, for each site that a log tells apart."""
+        self.failure_counts: Mapping[tuple[str, str], int] = {}
+        """The running count of new 5xx and 403 lines, except our probes', by proxy and site or ""."""
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the new lines of all logs, and return the findings and the running totals."""
         with self._lock:
+            if (context.system_map.sites, context.system_map.services) != (
+                self._map.sites,
+                self._map.services,
+            ):
+                self._map, self._sites = context.system_map, {}
             self._update_services(context)
-            # The second reader of a request, such as an application server, must not repeat a finding.
-            findings: dict[object, CheckFinding] = {}
             limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
             for log in self._logs.values():
                 self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
-            for log in sorted(self._logs.values(), key=lambda it: not self._is_entry(it.service)):
-                for finding in self._findings(log, context.now_ms):
-                    kept = findings.setdefault(finding.identity, finding)
-                    if finding.severity > kept.severity and self._is_entry(log.service):
-                        findings[finding.identity] = finding
+            if self._counted_bin != context.now_ms // FINE_BIN_MS:
+                self._counted_bin = context.now_ms // FINE_BIN_MS
+                self.site_requests = self._count_by_site(context.now_ms)
             return CollectorResult(
-                tuple(findings.values()),
+                self._distinct_findings(context.now_ms),
                 tuple(self._traffic()),
                 tuple(self._unavailable(context)),
                 routes=self._recent_routes(context.now_ms),
@@ -231,6 +255,52 @@ class TrafficCollector(Collector):
             for log in self._logs.values():
                 if isinstance(log.source, AccessLogFiles):
                     log.source.close()
+
+    def _distinct_findings(self, now_ms: int) -> tuple[CheckFinding, ...]:
+        findings: dict[object, CheckFinding] = {}
+        at_entry = set[object]()
+        for log in sorted(self._logs.values(), key=lambda it: not self._is_entry(it.service)):
+            for it in self._findings(log, now_ms):
+                subject = (it.check, it.service, it.object)
+                if self._is_entry(log.service):
+                    at_entry.add(subject)
+                    if it.severity > findings.setdefault(it.identity, it).severity:
+                        findings[it.identity] = it
+                elif subject not in at_entry:  # A request's second log must not repeat a finding.
+                    findings.setdefault(it.identity, it)
+        return tuple(findings.values())
+
+    def _sites_of(self, proxy: str) -> ProxySites:
+        if proxy not in self._sites:
+            self._sites[proxy] = ProxySites(proxy, self._map)
+        return self._sites[proxy]
+
+    def _count_by_site(self, now_ms: int) -> dict[str, tuple[int, int]]:
+        found: dict[str, tuple[int, int]] = {}
+        for log in (it for it in self._logs.values() if it.has_requests):
+            monitor = log.monitor
+            series = {monitor.only_site: monitor.site} if monitor.only_site else monitor.sites
+            for name, it in series.items():
+                recent = it.history.between(now_ms - SITE_SPAN_MS, now_ms + 1)
+                # Two logs of a site may have the same requests, so the fuller one counts.
+                found[name] = max(found.get(name, (0, 0)), (recent.requests, recent.failed))
+            for site in self._map.sites if monitor.sites else ():
+                if site.host_names and log.path in site.access_logs:
+                    found.setdefault(site.name, (0, 0))
+        return found
+
+    def _count_failures(self, log: _Log, requests: list[Request]) -> None:
+        monitor = log.monitor
+        sites = Counter(
+            it.site if it.site in monitor.sites or it.site in log.writers else monitor.only_site
+            for it in requests
+            if (it.status >= 500 or it.status == 403) and not is_own_probe(it.agent)
+        )
+        if sites:
+            counts = dict(self.failure_counts)
+            for site, count in sites.items():
+                counts[log.service, site] = counts.pop((log.service, site), 0) + count
+            self.failure_counts = dict(list(counts.items())[-MAX_FAILURE_COUNTS:])
 
     def _update_services(self, context: CheckContext) -> None:
         """Record service restarts, and look again for the access logs of services whose logs may have changed."""
@@ -335,6 +405,7 @@ class TrafficCollector(Collector):
         log = _Log(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )
+        log.path = files[0].path
         log.declare((found.declared or {}).get(name))
         tail_bytes = min(BACKLOG_BYTES, MAX_BACKLOG_BYTES // len(found.files))
         try:
@@ -365,6 +436,7 @@ class TrafficCollector(Collector):
         self, log: _Log, requests: list[Request], written_ms: int, context: CheckContext
     ) -> None:
         log.has_backlog = bool(requests)
+        log.attribute(requests, self._sites_of(log.service))
         log.monitor.replay(requests, min(written_ms, context.now_ms))
         if context.once:
             recent = log.monitor.site.history.between(
@@ -383,7 +455,9 @@ class TrafficCollector(Collector):
         weight = 1 + skipped / len(requests) if requests else 1
         if skipped:
             log.skipped, log.skipped_ms = log.skipped + skipped, now_ms
+        log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
+        self._count_failures(log, requests)
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
             self._add_totals(log.service, upstream, counts, weight)
@@ -443,7 +517,7 @@ class TrafficCollector(Collector):
             now_ms=now_ms,
             service=log.service,
             command=log.command,
-            site=log.site,
+            site=log.monitor.only_site,
             resolve=partial(self._resolve, log.service),
             is_entry=self._is_entry(log.service),
             restarted_ms=self._last_restart_ms(log.service),
@@ -472,11 +546,11 @@ class TrafficCollector(Collector):
             if proxy is None or not (upstream or server):
                 return Upstream()
             services = list(self._services.values())
-            if self._listeners is None and ":" in upstream:
+            if self._listeners is None and ":" in upstream.removeprefix(ROUTED):
                 http = (it for it in services if it.kind == "http")
                 self._listeners = [listener for it in http for listener in read_listeners(it)]
             self._resolved[key] = resolve_upstream(upstream, proxy, services, self._listeners or ())
-        return self._resolved[key]
+        return self._sites_of(service).resolve(upstream, self._resolved[key])
 
     def _last_restart_ms(self, service: str) -> int:
         """Return when the processes of ``service``, or of a service that it depends on, last changed."""

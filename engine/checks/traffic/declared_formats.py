@@ -6,7 +6,13 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from engine.checks.traffic.formats import Request, request_of_fields
+from engine.checks.traffic.formats import (
+    CLIENT_HEADERS,
+    Request,
+    parse_common,
+    parse_json,
+    request_of_fields,
+)
 from engine.topology.proxy.model import ProxyConfig
 
 MAX_FORMAT_CHARS, MAX_FORMATS_PER_LOG = 4_096, 8
@@ -18,6 +24,12 @@ _SHAPES = {
     "request": r"[A-Z]{3,10} \S++ HTTP/[\d.]++",
 }
 """The variables whose values can contain the text that follows them."""
+_CLIENTS = ("remote_addr", "proxy_add_x_forwarded_for", *CLIENT_HEADERS)
+_UNDERSTOOD = frozenset({
+    *_SHAPES, *_CLIENTS, "remote_user", "body_bytes_sent", "http_referer", "http_user_agent", "host",
+    "server_name", "request_time", "upstream_addr", "upstream_response_time", "_rest",
+})  # fmt: skip
+"""With any other variable, the detection of the format may find further fields."""
 
 
 class DeclaredLog(NamedTuple):
@@ -31,14 +43,22 @@ class DeclaredLog(NamedTuple):
 
     def parse(self, line: str) -> Request | None:
         """Return the request in ``line``, or None if the line has none of the declared formats."""
-        found = next(filter(None, (it.fullmatch(line) for it in self.patterns)), None)
-        if found is None:
+        matches = filter(None, (it.fullmatch(line) for it in self.patterns))
+        found = min(matches, key=lambda it: len(it["_rest"]), default=None)
+        fields = found.groupdict("") if found else {}
+        if found is None and self.patterns:
             return None
-        fields = found.groupdict()
-        if (request := request_of_fields(fields)) is not None and not self.only_site:
+        # Caddy and Traefik declare no layout, but their JSON has the host name.
+        request = request_of_fields(fields) if found else parse_json(line)
+        if request is None:
+            return None
+        request.layout = 1 + (self.patterns.index(found.re) if found else len(self.patterns))
+        has_more = fields.get("_rest") or not _UNDERSTOOD.issuperset(fields)
+        if has_more and (detected := parse_common(line) or parse_json(line)):
+            request.fill_from(detected)
+        if not self.only_site:
             # A client can send any Host header, so only configured names count.
-            asked = (fields.get("host") or fields.get("http_host", "")).lower().partition(":")[0]
-            request.site = self.sites.get(asked) or fields.get("server_name", "")
+            request.site = self.sites.get(request.host) or fields.get("server_name", "")
         return request
 
 
@@ -67,7 +87,7 @@ def _pattern_of(log_format: str) -> re.Pattern[str] | None:
     if len(log_format) > MAX_FORMAT_CHARS:
         return None
     head, *rest = _VARIABLE.split(log_format.rstrip())
-    pattern, named = re.escape(head), set[str]()
+    pattern, named = re.escape(head), {"_rest"}
     for index in range(0, len(rest), 2):
         name = rest[index].strip("{}")
         # Of adjacent variables, such as a path and its query, the first takes the text of both.
@@ -77,14 +97,16 @@ def _pattern_of(log_format: str) -> re.Pattern[str] | None:
         pattern += (f"(?P<{name}>{shape})" if is_new else shape) + re.escape(rest[index + 1])
         named.add(name)
     # With another name for the client or the time, the detection of the format does better.
-    has_client = not named.isdisjoint(("remote_addr", "http_x_forwarded_for"))
+    has_client = not named.isdisjoint(_CLIENTS)
     has_time = not named.isdisjoint(("time_local", "time_iso8601", "msec"))
+    pattern += r"(?P<_rest>(?:\s.*)?)"  # The loaded format may have a field more than the file's.
     return re.compile(pattern) if "status" in named and has_client and has_time else None
 
 
 def _until(end: str, variable: str) -> str:
-    if not end:
+    if not end and variable == "http_user_agent":
         return ".*+"
+    end = end or " "
     if end.startswith('"'):
         return r'(?:[^"\\]++|\\.)*+'
     is_list = variable.startswith("upstream_") or variable.endswith("forwarded_for")

@@ -11,11 +11,12 @@ from engine.checks.traffic.clients import MAX_CLIENTS, verified_count
 from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
-from engine.checks.traffic.routes import OTHER_ROUTES, on_site, without_site
+from engine.checks.traffic.routes import OTHER_ROUTES, on_site, site_of, without_site
 from engine.checks.traffic.silence import MIN_CLIENTS
-from engine.checks.traffic.upstreams import NO_SERVER, Upstream
+from engine.checks.traffic.upstreams import NO_SERVER, ROUTED, Upstream
 from engine.checks.traffic_readings import FailedRequests
 from engine.core.types import FaultKind
+from engine.topology.proxy.model import host_names
 
 ALL_ROUTES = "all routes"
 """The object's name in a finding about a whole site."""
@@ -87,7 +88,7 @@ SILENCE = Check(
     why="Users may be unable to reach the server, for example because of DNS, TLS or a firewall.",
     condition="The finding is critical if a site with steady traffic receives no request for at "
     "least 30 s. Traffic counts as steady if it has lasted five minutes and comes from at "
-    "least five clients. The pause in traffic must also last four times as long as the "
+    "least five verified clients. The pause in traffic must also last four times as long as the "
     "longest usual gap between requests. At the earlier request rate, at least 40 "
     "requests must have been expected during the pause.",
     unit=_UNIT,
@@ -144,9 +145,16 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
                 value=1_000,
                 # No client is known to have failed, so silence alone never justifies an action.
                 limit=0,
+                site=log.site,
             )
         )
-    return found
+    return list(map(_led_by_site, found))
+
+
+def _led_by_site(finding: CheckFinding) -> CheckFinding:
+    if not host_names([finding.site]):
+        return finding
+    return msgspec.structs.replace(finding, summary=f"{finding.site}: {finding.summary}")
 
 
 def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequests]:
@@ -237,26 +245,26 @@ def _rises(
     sites = confirmed("route", {ALL_ROUTES: monitor.site})
     upstreams = confirmed("upstream", monitor.upstreams)
     replicas = [it for it in upstreams if _has_healthy_peer(it, monitor, log, test_of)]
-    if replicas:
-        names = {it.object.name for it in replicas}
-        rest = [it for it in sites or routes if not _is_mostly(it, 1, names)]
-        chosen = replicas[:MAX_ROUTE_FINDINGS] + rest[:MAX_ROUTE_FINDINGS]
-    elif not sites or (routes and _is_mostly(sites[0], 0, {routes[0].object.name})):
-        chosen = routes[:MAX_ROUTE_FINDINGS]
-    else:
-        site = sites[0]
-        only = site.by(0)[0][0] if len(site.by(0)) == 1 else ""
-        if only in monitor.routes and (episode := test_of(monitor.routes[only]).episode):
-            # The site's longer history confirmed the rise before the route's own test did.
-            site = _Rise(
-                CheckedObject("route", only),
-                episode.total(),
-                test_of(monitor.routes[only]),
-                monitor.routes[only],
-                site.started_ms,
-                site.window_s,
-            )
-        chosen = [site] if site.outcomes.labels else sites
+    wholes = confirmed(
+        "route", {on_site(ALL_ROUTES, name): it for name, it in monitor.sites.items()}
+    )
+    chosen = replicas[:MAX_ROUTE_FINDINGS]
+    named = sorted({site_of(it.object.name) for it in routes + wholes} - {""})
+    covered = {it for it in monitor.routes if site_of(it) in named} if named else set[str]()
+    wholes += (it for it in sites if not _is_mostly(it, 0, covered))
+    for site in (*named, ""):
+        whole, parts = (
+            [it for it in each if site_of(it.object.name) == site] for each in (wholes, routes)
+        )
+        if replicas:
+            names = {it.object.name for it in replicas}
+            chosen += [it for it in whole or parts if not _is_mostly(it, 1, names)][
+                :MAX_ROUTE_FINDINGS
+            ]
+        elif not whole or (parts and _is_mostly(whole[0], 0, {parts[0].object.name})):
+            chosen += parts[:MAX_ROUTE_FINDINGS]
+        else:
+            chosen.append(_narrowed(whole[0], monitor, test_of))
     found = [(it, describe(it, log)) for it in chosen]
     if not log.is_entry or monitor.silence.recent_clients < MIN_CLIENTS:
         return found
@@ -267,6 +275,28 @@ def _rises(
         else (rise, it)
         for rise, it in found
     ]
+
+
+def _narrowed(site: _Rise, monitor: LogMonitor, test_of: Callable[[Series], CusumTest]) -> _Rise:
+    """Return the rise of a site's only failing route, whose own test has not confirmed it yet."""
+    only = site.by(0)[0][0] if len(site.by(0)) == 1 else ""
+    series = monitor.routes.get(only)
+    if series and (episode := test_of(series).episode) and (total := episode.total()).labels:
+        return _Rise(
+            CheckedObject("route", only),
+            total,
+            test_of(series),
+            series,
+            site.started_ms,
+            site.window_s,
+        )
+    return site
+
+
+def _site_in(rise: _Rise, log: LogContext) -> str:
+    """Return the site that all bad requests belong to, or an empty string."""
+    sites = {site_of(route) or log.site for route, _ in rise.by(0)}
+    return sites.pop() if len(sites) == 1 else ""
 
 
 def _is_one_client(rise: _Rise) -> bool:
@@ -284,15 +314,18 @@ def _has_healthy_peer(
 ) -> bool:
     """Check whether another upstream of the same service serves requests during ``rise``."""
     name = rise.object.name
-    if name.endswith(NO_SERVER):
+    if name.endswith(NO_SERVER) or name.startswith(ROUTED):
         return False
-    service = log.resolve(name).service
+    own = log.resolve(name)
     for other, series in monitor.upstreams.items():
         if other == name or series.last_ms < rise.started_ms or other.endswith(NO_SERVER):
             continue
         episode = test_of(series).episode
         bad, good = episode.counts() if episode is not None else (0, 1)
-        is_same_pool = service and log.resolve(other).service == service
+        peer = Upstream() if other.startswith(ROUTED) else log.resolve(other)
+        is_same_pool = (
+            own.service and peer.service == own.service and len({own.site, peer.site} - {""}) < 2
+        )
         if (
             is_same_pool
             and series.last_ms > rise.started_ms
@@ -333,9 +366,13 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
     # If several other clients succeed, the problem lies in what one client sends.
     is_one_client = clients == 1 and len(others) >= 2
     details = [f"{count} on {route}" for route, count in rise.by(0)[:5]]
-    if rise.object.name != ALL_ROUTES and rise.object.kind == "route":
+    if without_site(rise.object.name) != ALL_ROUTES and rise.object.kind == "route":
         details = []
-    details += [f"{count} through {name}" for name, count in rise.by(1)[:3] if name]
+    details += [
+        f"{count} through {name}"
+        for name, count in rise.by(1)[:3]
+        if name and not name.startswith(ROUTED)
+    ]
     if is_one_client:
         details.insert(0, "Only one client is affected.")
     return CheckFinding(
@@ -348,25 +385,26 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
         value=round(1_000 * rise.share),
         limit=min(clients, verified_count(outcomes.bad_clients) if log.is_entry else 1),
         details=tuple(details),
+        site=_site_in(rise, log),
     )
 
 
 def _requests_of(rise: _Rise, log: LogContext) -> str:
     """Describe the affected requests, as in "5 of 6 requests for GET /cart"."""
     count = f"{rise.outcomes.bad} of {rise.outcomes.bad + rise.outcomes.good} requests"
-    name = rise.object.name
+    name = without_site(rise.object.name)
     if rise.object.kind == "upstream":
         upstream = log.resolve(name)
         replica = f" ({upstream.replica})" if upstream.replica else ""
         return f"{count} to the replica {name}{replica} of {upstream.service}"
     if name in (ALL_ROUTES, OTHER_ROUTES):
-        return f"{count} to {log.site or log.service}"
-    return f"{count} for {on_site(name, log.site)}"
+        return count if host_names([_site_in(rise, log)]) else f"{count} to {log.service}"
+    return f"{count} for {name}"
 
 
 def _error_finding(rise: _Rise, log: LogContext) -> CheckFinding:
     check = ROUTE_ERRORS
-    if rise.object.kind == "upstream" or rise.object.name == ALL_ROUTES:
+    if rise.object.kind == "upstream" or without_site(rise.object.name) == ALL_ROUTES:
         check = UPSTREAM_ERRORS if rise.object.kind == "upstream" else SITE_ERRORS
     status = int(rise.by(2)[0][0])
     how = "clients gave up waiting" if status == ABANDONED else f"HTTP {status}"
@@ -404,16 +442,21 @@ def _unserved(monitor: LogMonitor, log: LogContext) -> Iterator[CheckFinding]:
         and it.unserved_clients
         and log.now_ms - it.last_ms <= UNSERVED_RECENT_MS
     ]
-    for name, series in sorted(failing, key=lambda it: -it[1].failed)[:MAX_ROUTE_FINDINGS]:
+    shown = Counter[str]()
+    for name, series in sorted(failing, key=lambda it: -it[1].failed):
+        shown[site_of(name)] += 1
+        if shown[site_of(name)] > MAX_ROUTE_FINDINGS:
+            continue
         clients = len(series.unserved_clients)
         yield CheckFinding(
             check=ROUTE_ERRORS.id,
             severity=FindingSeverity.WARNING if clients > 1 else FindingSeverity.INFO,
             object=CheckedObject("route", without_site(name)),
-            summary=f"All {series.failed} requests for {on_site(name, log.site)} have failed. "
+            summary=f"All {series.failed} requests for {without_site(name)} have failed. "
             "No request for this route has been seen to succeed.",
             next_command=log.command,
-            service=log.resolve("").service or log.service,
+            service=log.resolve(series.last_upstream).service or log.service,
+            site=site_of(name) or log.site,
             value=1_000,
             limit=verified_count(series.unserved_clients),
         )

@@ -5,6 +5,7 @@ fields by position, and never searches a quoted value for them.
 """
 
 import re
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
@@ -22,6 +23,8 @@ MAX_EXTRA_CHARS = 1_024
 MAX_DURATION_MS = 86_400_000
 PATIENCE_MS = 1_000
 """A client that disconnects sooner has not given up waiting. It has moved on to another page."""
+MAX_REPEAT_DISTANCE = 16
+"""The lines of other workers that may lie between the two lines of one request."""
 FORMAT_SWITCH_LINES = 20
 """Lines of another format, with none of the detected format between them, that change the format."""
 
@@ -43,6 +46,18 @@ class Request(msgspec.Struct, gc=False):
     """The unparsed time. ``stamp_seconds`` parses it."""
     site: str = ""
     """The virtual host, if the log is shared among several."""
+    host: str = ""
+    """The host name that the client asked for, if it is logged."""
+    layout: int = 0
+    """The number of the line's declared format, or 0 for a detected one."""
+
+    def fill_from(self, other: "Request") -> None:
+        """Take the missing fields from another reading of the same request."""
+        if self.duration_ms == UNKNOWN_DURATION:
+            self.duration_ms = other.duration_ms
+        self.agent, self.upstream = self.agent or other.agent, self.upstream or other.upstream
+        self.site, self.host = self.site or other.site, self.host or other.host
+        self.forwarded_for = self.forwarded_for or other.forwarded_for
 
 
 Parser = Callable[[str], Request | None]
@@ -75,6 +90,7 @@ _DURATION_KEYS: Mapping[str, float] = {
     **dict.fromkeys(("duration_ms", "response_time_ms", "latency_ms", "Ta"), 1),
     **dict.fromkeys(("duration_us", "duration_usec", "request_time_us"), 0.001),
     "Duration": 0.000_001,
+    "upstream_header_time": 1_000,
 }
 """Field names for the duration, each with the milliseconds in its unit."""
 _UPSTREAM_KEYS = ("upstream_addr", "upstream_host", "upstream", "ServiceAddr", "ServiceName")
@@ -87,6 +103,13 @@ _CLIENT_KEYS = (
 )
 _AGENT_KEYS = ("http_user_agent", "user_agent", "request_User-Agent", "userAgent", "agent")
 _FORWARDED_KEYS = ("http_x_forwarded_for", "x_forwarded_for", "request_X-Forwarded-For", "xff")
+CLIENT_HEADERS = (
+    "http_x_forwarded_for",
+    "http_cf_connecting_ip",
+    "http_x_real_ip",
+    "http_true_client_ip",
+)
+_HOST_KEYS = ("http_host", "host", "RequestHost", "authority", "vhost")
 _STAMP_KEYS = (
     *("time", "time_iso8601", "time_local", "timestamp", "@timestamp", "start_time"),
     *("StartUTC", "ts", "msec"),
@@ -226,14 +249,24 @@ def _caddy_request(fields: dict[str, Any], stamp: str) -> Request | None:
     client = _host_of(_first_text(request, ("client_ip", "remote_ip", "remote_addr")))
     agent = str(agents[0]) if isinstance(agents, list) and agents else ""
     stamp = stamp or _first_text(fields, _STAMP_KEYS)
-    return Request(method, target, status, client, agent, duration_ms, stamp=stamp)
+    return Request(
+        method, target, status, client, agent, duration_ms, stamp=stamp, host=_asked_host(request)
+    )
+
+
+def _asked_host(fields: Mapping[str, Any]) -> str:
+    return _first_text(fields, _HOST_KEYS)[:255].lower().partition(":")[0]
 
 
 def request_of_fields(fields: Mapping[str, str]) -> Request | None:
     """Return the request that the values of nginx's variables describe, or None if some are missing."""
-    # A format without the peer's address has the proxy's header in its place.
-    client = _last_of(fields.get("http_x_forwarded_for", "")) or "-"
-    return _flat_request({"remote_addr": client, **fields})
+    # nginx appends the peer's address to this variable.
+    forwarded, _, peer = fields.get("proxy_add_x_forwarded_for", "").rpartition(",")
+    request = _flat_request({"remote_addr": peer.strip() or "-", **fields})
+    if request is not None:
+        claims = (forwarded, *map(fields.get, CLIENT_HEADERS))
+        request.forwarded_for = next((it for it in claims if it and it != "-"), "")
+    return request
 
 
 def _flat_request(fields: dict[str, Any]) -> Request | None:
@@ -260,7 +293,16 @@ def _flat_request(fields: dict[str, Any]) -> Request | None:
         upstream = f"{fields.get('backend_name', '')}/{fields.get('server_name', '')}".strip("/")
     forwarded, stamp = _first_text(fields, _FORWARDED_KEYS), _first_text(fields, _STAMP_KEYS)
     return Request(
-        method, target, status, _host_of(client), agent, duration_ms, upstream, forwarded, stamp
+        method,
+        target,
+        status,
+        _host_of(client),
+        agent,
+        duration_ms,
+        upstream,
+        forwarded,
+        stamp,
+        host=_asked_host(fields),
     )
 
 
@@ -343,6 +385,8 @@ class AccessLogParser:
         self.declared: Parser | None = None
         """The parser of the configured format. Lines from before a reload may have another."""
         self._has_declared_line = False
+        self._layouts: set[int] = set()
+        self._recent = deque[Request](maxlen=MAX_REPEAT_DISTANCE)
 
     @property
     def has_format(self) -> bool:
@@ -354,9 +398,25 @@ class AccessLogParser:
         if len(line) > MAX_LINE_BYTES:
             return None
         text = line.decode(errors="replace").rstrip()
-        if self.declared is not None and (request := self.declared(text)) is not None:
-            self._has_declared_line = True
-            return request
+        if self.declared is None:
+            return self._detect(text)
+        request = self.declared(text)
+        self._has_declared_line |= request is not None
+        request = request or self._detect(text)
+        return None if request is None or self._is_repeated(request) else request
+
+    def _is_repeated(self, request: Request) -> bool:
+        """Check whether a recent line in another format has the same request, and complete that one."""
+        self._layouts.add(request.layout)
+        for earlier in reversed(self._recent) if len(self._layouts) > 1 else ():
+            if earlier.layout != request.layout and _is_same(earlier, request):
+                self._recent.remove(earlier)
+                earlier.fill_from(request)
+                return True
+        self._recent.append(request)
+        return False
+
+    def _detect(self, text: str) -> Request | None:
         if self._parser is not None and (request := self._parser(text)) is not None:
             self._others = 0
             return request
@@ -370,3 +430,13 @@ class AccessLogParser:
                     return request
                 break
         return None
+
+
+def _is_same(one: Request, other: Request) -> bool:
+    optional = ((one.client, other.client), (one.host, other.host))
+    return (
+        (one.status, one.method) == (other.status, other.method)
+        and one.target.partition("?")[0] == other.target.partition("?")[0]
+        and all(len({*it} - {"", "-"}) < 2 for it in optional)
+        and abs(span_seconds((one, other))) < 1
+    )

@@ -24,11 +24,13 @@ from engine.checks.traffic.routes import (
     is_long_poll,
     on_site,
     path_of,
+    site_of,
     without_site,
 )
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.silence import SilenceDetector
 from engine.checks.traffic.statistics import TrafficHistory
+from engine.checks.traffic.upstreams import ROUTED
 from engine.topology.proxy.model import host_names
 
 ERROR_RISES = (0.15, 0.8)
@@ -62,7 +64,8 @@ MAX_REPLAY_S = 3_600
 MIN_BUFFERED_MS = 30_000
 """Lines that cover this much time, and arrive together after as long a pause, count at their own times."""
 MAX_SITE_ROUTES = 512
-"""With this many routes in a shared log, further ones are not kept apart by site."""
+"""With this many routes in a shared log, further ones count as their site's other routes."""
+MAX_SITES = 256
 UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
@@ -95,6 +98,9 @@ class Series:
         self.requests = self.failed = 0
         self.is_served = False
         """Whether any request has succeeded."""
+        self.served_hosts: set[str] = set()
+        """For a route without a site: the hosts for which it succeeded. An unknown one is empty."""
+        self.last_upstream = ""
         self.unserved_clients: set[int] = set()
         """The clients whose requests failed before any succeeded."""
         self.mean_ms = 0.0
@@ -140,6 +146,10 @@ class LogMonitor:
         self.site = Series(0, 0)
         self.routes: dict[str, Series] = {}
         self.upstreams: dict[str, Series] = {}
+        self.sites: dict[str, Series] = {}
+        """The sites that the lines of a shared log name."""
+        self.only_site = ""
+        """The site's name, if no other one writes to the log."""
         self.silence = SilenceDetector()
         self.samples = RequestSamples()
         self._table = RouteTable()
@@ -187,12 +197,19 @@ class LogMonitor:
         cells = self._count_all(now_ms, requests, weight)
         site, by_route = Reading(), defaultdict[str, Reading](Reading)
         by_upstream = defaultdict[str, Reading](Reading)
+        by_site = defaultdict[str, Reading](Reading)
         for (route, upstream), cell in cells.items():
-            for total in (site, by_route[route], by_upstream[upstream]):
+            for total in (site, by_route[route], by_upstream[upstream], by_site[site_of(route)]):
                 _merge(total, cell)
         if site.errors.good:
             self._served_ms = now_ms
-        outages = [it.episode if it.is_alarmed else None for it in self.site.tests]
+        wholes = {"": self.site, **self.sites}
+        outages = [
+            (name, index, test.episode)
+            for name, it in wholes.items()
+            for index, test in enumerate(it.tests)
+            if test.is_alarmed
+        ]
         alarmed = [
             (name, index)
             for name, it in self.routes.items()
@@ -200,27 +217,36 @@ class LogMonitor:
             if test.is_alarmed
         ]
         self.site.update(now_ms, site if cells else None, weight, self._served_ms)
-        for table, readings in ((self.routes, by_route), (self.upstreams, by_upstream)):
+        for table, readings in (
+            (self.routes, by_route),
+            (self.upstreams, by_upstream),
+            (self.sites, by_site),
+        ):
             for name, series in table.items():
                 series.update(now_ms, readings.get(name), weight, self._served_ms)
         for name, index in alarmed:
-            for series in (self.site, *self.upstreams.values()):
+            for series in {self.site, wholes[site_of(name)], *self.upstreams.values()}:
                 series.tests[index].exclude_recent()
                 if not self.routes[name].tests[index].is_alarmed:
                     _end_with_route(series.tests[index], name)
-        for index, outage in enumerate(outages):
-            if outage is not None and not self.site.tests[index].is_alarmed:
-                self._end_outage(outage, index, now_ms)
+        for name, index, outage in outages:
+            if outage is not None and not wholes[name].tests[index].is_alarmed:
+                self._end_outage(name, outage, index, now_ms)
         if now_ms - self._expired_ms >= 60_000:
             self._expire(now_ms)
         return by_upstream
 
-    def _end_outage(self, outage: Episode, index: int, now_ms: int) -> None:
+    def _end_outage(self, site: str, outage: Episode, index: int, now_ms: int) -> None:
         """End the alarms of a site-wide outage, except on the routes that have yet to show a success."""
-        routes = {name: it.tests[index] for name, it in self.routes.items()}
+        routes = {
+            name: it.tests[index] for name, it in self.routes.items() if site_of(name) == site
+        }
         awaited = _awaited_routes(outage, routes)
-        has_recovered = self.site.tests[index].has_recovered
-        for test in (*routes.values(), *(it.tests[index] for it in self.upstreams.values())):
+        has_recovered = self.sites.get(site, self.site).tests[index].has_recovered
+        for test in (
+            *routes.values(),
+            *(it.tests[index] for it in self.upstreams.values() if not site),
+        ):
             if test in awaited:
                 test.await_success(outage.started_ms)
             elif has_recovered and test.episode is not None and test.episode.last_bad_ms < now_ms:
@@ -270,9 +296,7 @@ class LogMonitor:
         is_served = status < ABANDONED
         name = self._table.route_of(request.method, path, is_served=is_served)
         route = self._route_on(request.site, name)
-        series = self.routes.get(route)
-        if series is None:
-            series = self.routes[route] = Series(self._first_ms, now_ms, is_route=True)
+        series = self.routes.get(route) or self._new_route(route, request, self._first_ms, now_ms)
         upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
         cell, client = cells[route, upstream], self._clients.claimed_client_of(request)
         cell.requests += 1
@@ -286,6 +310,8 @@ class LogMonitor:
             cell.durations_ms.append(duration_ms)
         if is_served:
             series.is_served = True
+            if route == name and len(series.served_hosts) < MAX_LABELS:
+                series.served_hosts.add(self.only_site or request.host)
             _note_good(cell.errors, client)
             if is_timed:
                 is_slow = series.is_unusually_slow(duration_ms)
@@ -302,6 +328,7 @@ class LogMonitor:
         cell.failed += 1
         cell.internal_errors += status == 500
         if not series.is_served:
+            series.last_upstream = upstream
             # A route that never worked cannot have a new outage.
             if status != ABANDONED and len(series.unserved_clients) < MAX_CLIENTS:
                 series.unserved_clients.add(client)
@@ -309,17 +336,37 @@ class LogMonitor:
         _note_bad(cell.errors, client, (route, upstream, status), _evidence_of(request, series))
         cell.errors.unanswered += status in UNANSWERED_STATUSES
 
+    def _new_route(self, route: str, request: Request, first_ms: int, now_ms: int) -> Series:
+        """Add a route. It has worked if it did so before it gained or lost the name of its site."""
+        name, site = without_site(route), site_of(route)
+        if site:
+            self.sites.setdefault(site, Series(first_ms, now_ms))
+            plain = self.routes.get(name)
+            earlier = [plain] if plain and plain.served_hosts & {"", site, request.host} else []
+        else:
+            sites = (
+                [self.only_site or request.host] if self.only_site or request.host else self.sites
+            )
+            earlier = [it for each in sites if (it := self.routes.get(on_site(name, each)))]
+        series = self.routes[route] = Series(first_ms, now_ms, is_route=True)
+        series.is_served = any(it.is_served for it in earlier)
+        for test in earlier[0].tests if len(earlier) == 1 else ():
+            test.reset()  # The former name gets no request that could show a recovery.
+        return series
+
     def _route_on(self, site: str, route: str) -> str:
-        name = on_site(route, site)
-        has_room = len(self.routes) < MAX_SITE_ROUTES
-        return name if name in self.routes or (has_room and host_names([site])) else route
+        if (name := on_site(route, site)) in self.routes:
+            return name
+        if site not in self.sites and not (len(self.sites) < MAX_SITES and host_names([site])):
+            return route
+        return name if len(self.routes) < MAX_SITE_ROUTES else on_site(OTHER_ROUTES, site)
 
     def _upstream_of(self, name: str, first_ms: int, now_ms: int) -> str:
         if not name or name in self.upstreams:
             return name
         name = _UNSAFE.sub("_", name[:80])
         if name not in self.upstreams:
-            if len(self.upstreams) >= MAX_UPSTREAMS:
+            if len(self.upstreams) >= (MAX_SITES if name.startswith(ROUTED) else MAX_UPSTREAMS):
                 return ""
             self.upstreams[name] = Series(first_ms, now_ms)
         return name
@@ -337,6 +384,7 @@ class LogMonitor:
             for name in unused:
                 del self.routes[name]
             self._table.remove({*map(without_site, unused)} - {*map(without_site, self.routes)})
+            self.sites = {it: self.sites[it] for it in map(site_of, self.routes) if it}
         # Each deployment may bring new addresses, so the oldest make room early.
         idle_ms = RARE_IDLE_MS if len(self.upstreams) > MAX_UPSTREAMS // 2 else IDLE_MS
         self.upstreams = {

@@ -46,6 +46,16 @@ def without_site(route: str) -> str:
     return route.partition(" on ")[0]
 
 
+def site_of(route: str) -> str:
+    """Return the site in the name of a route, or an empty string."""
+    return route.partition(" on ")[2]
+
+
+def is_asset(path: str) -> bool:
+    """Check whether ``path`` names a style sheet, a script, an image or a similar static file."""
+    return _ASSET.search(path) is not None
+
+
 def is_long_poll(target: str, duration_ms: int) -> bool:
     """Check whether the client asked the server to hold the request for as long as it took."""
     found = _WAIT.search(target)
@@ -53,7 +63,8 @@ def is_long_poll(target: str, duration_ms: int) -> bool:
         return False
     wait = int(found[1])
     unit = found[2] or ("ms" if wait >= 1_000 else "s")
-    return duration_ms <= 1.1 * wait * {"ms": 1, "s": 1_000, "m": 60_000}[unit] + 1_000
+    wait_ms = wait * {"ms": 1, "s": 1_000, "m": 60_000}[unit]
+    return 0.9 * wait_ms <= duration_ms <= 1.1 * wait_ms + 1_000
 
 
 @lru_cache(maxsize=4_096)

@@ -1,9 +1,11 @@
 """Detects that steady traffic has stopped. No I/O."""
 
 from collections import deque
-from itertools import islice
+from heapq import nlargest
 
 import msgspec
+
+from engine.checks.traffic.clients import verified_count
 
 MIN_SILENCE_MS = 30_000
 MIN_STEADY_MS = 300_000
@@ -17,6 +19,7 @@ MAX_USUAL_GAP_MS = 150_000
 MIN_MISSING_REQUESTS = 40
 MAX_SILENCE_MS = 3_600_000
 """After this time, the earlier traffic no longer shows what to expect."""
+MAX_SAMPLED_CLIENTS = 32
 MIN_CLIENTS = 5
 """Fewer clients, such as a load test or a batch job, may simply have finished."""
 
@@ -28,7 +31,7 @@ class Silence(msgspec.Struct, frozen=True):
     requests_per_minute: int
     """The rate before the gap."""
     clients: int
-    """The distinct clients in the minutes before the gap, counted up to ``MIN_CLIENTS``."""
+    """The verified clients in the minutes before the gap, counted up to ``MIN_CLIENTS``."""
 
 
 class SilenceDetector:
@@ -55,7 +58,8 @@ class SilenceDetector:
         before, seen = 0, set[int]()
         if self._minutes and self._minutes[-1][0] == minute:
             _, before, seen = self._minutes.pop()
-        seen.update(islice(clients, MIN_CLIENTS if len(seen) < MIN_CLIENTS else 0))
+        # Claimed clients have negative numbers, so they do not displace verified ones.
+        seen = set(nlargest(MAX_SAMPLED_CLIENTS, seen | clients))
         self._minutes.append((minute, before + requests, seen))
 
     def interrupt(self) -> None:
@@ -81,10 +85,12 @@ class SilenceDetector:
             or per_minute * silent_ms < MIN_MISSING_REQUESTS * 60_000
         ):
             return None
-        return Silence(silent_ms, per_minute, self.recent_clients)
+        return Silence(silent_ms, per_minute, min(verified_count(self._clients()), MIN_CLIENTS))
 
     @property
     def recent_clients(self) -> int:
         """The distinct clients in the last three minutes with requests, up to ``MIN_CLIENTS``."""
-        clients = set[int]().union(*(seen for _, _, seen in list(self._minutes)[-3:]))
-        return min(len(clients), MIN_CLIENTS)
+        return min(len(self._clients()), MIN_CLIENTS)
+
+    def _clients(self) -> set[int]:
+        return set[int]().union(*(seen for _, _, seen in list(self._minutes)[-3:]))

@@ -9,6 +9,8 @@ import msgspec
 from engine.checks.collector import ServiceTarget
 
 LOOPBACK_HOSTS = frozenset({"127.0.0.1", "::1", "localhost", "0.0.0.0"})  # noqa: S104
+ROUTED = "service:"
+"""Precedes the name of the service that the map gives for a request with no logged upstream."""
 NO_SERVER = "<NOSRV>"
 """HAProxy's name for the server of a request that no server could take."""
 
@@ -34,6 +36,8 @@ class Upstream(msgspec.Struct, frozen=True):
     replica: str = ""
     is_guess: bool = False
     """Whether ``service`` is merely the only known backend of the proxy."""
+    site: str = ""
+    """A site that uses the upstream. The upstreams of different sites are not replicas."""
 
 
 def resolve_upstream(
@@ -43,6 +47,8 @@ def resolve_upstream(
     listeners: Sequence[Listener],
 ) -> Upstream:
     """Return what is behind the upstream ``name`` of ``proxy``. ``name`` is empty if not logged."""
+    if name.startswith(ROUTED) and not name[len(ROUTED) :].isdigit():
+        return Upstream(name.removeprefix(ROUTED))
     host, _, port = name.rpartition(":")
     host, is_address = host.strip("[]"), port.isdigit()
     others = [it for it in listeners if it.service != proxy.name]

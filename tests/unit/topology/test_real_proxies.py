@@ -109,3 +109,37 @@ def test_the_certificate_of_each_site_is_checked(context, monkeypatch):
         ("certificate.wrong_name", "c.test"),
     }
     assert not result.unavailable
+
+
+def test_a_certificate_that_had_expired_before_monitoring_began_is_a_warning(context, monkeypatch):
+    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    collector = CertificateCollector([], None, is_site_tls=False)
+    for later_ms in (0, 60_000):
+        result = collector.collect(
+            CheckContext(now_ms=context.now_ms + later_ms, services=context.services)
+        )
+        assert [it.severity.name for it in result.findings if it.object.name == "b.test"] == [
+            "WARNING"
+        ]
+
+
+@pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")
+def test_a_certificate_is_read_behind_the_proxy_protocol(tmp_path, monkeypatch):
+    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = free.getsockname()
+    (tmp_path / "a.test").mkdir()
+    presenting(tmp_path / "a.test", issue("a.test", 60))
+    site = NGINX_SITE.replace("PORT", f"{address[1]} proxy_protocol").replace("NAME", "a.test")
+    (tmp_path / "main").write_text(
+        NGINX.replace("include */site;", site).replace("DIR", str(tmp_path))
+    )
+    collector = CertificateCollector([], None, is_site_tls=False)
+    with subprocess.Popen(["nginx", "-e", "stderr", "-c", tmp_path / "main"]) as server:
+        try:
+            wait_until(lambda: socket.create_connection(address)).close()
+            services = (ServiceTarget(name="proxy", pids=(server.pid,)),)
+            collector.collect(CheckContext(now_ms=int(1_000 * time.time()), services=services))
+        finally:
+            server.kill()
+    assert {it.chain[0].name for it in collector.served} == {"a.test"}

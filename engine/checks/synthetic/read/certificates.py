@@ -21,7 +21,10 @@ from engine.checks.synthetic.read.sites import tls_sites
 from engine.checks.synthetic.settings import origin_of
 from engine.core.net.host_names import is_address
 
-MAX_ENDPOINTS = 200
+MAX_ENDPOINTS = 1_000
+MAX_READS_PER_RUN = 64
+READ_BUDGET_S = 40.0
+"""No reading starts later in a run. One that has started may take 30 s more."""
 HEALTHY_MS, DUE_MS, URGENT_MS = 3_600_000, 55_000, 4_000
 """Time between handshakes: normally, while a certificate is due, and for the site in an incident."""
 RESCAN_MS = 600_000
@@ -37,7 +40,9 @@ class _Reading:
     server_name: str = ""
     is_local: bool = False
     was_valid: bool = False
-    error: str = ""
+    error: str = "it has not been read yet"
+    failures: int = 0
+    distrust: str | None = None
     last_valid: tuple[Certificate, ...] = ()
 
 
@@ -45,7 +50,9 @@ class CertificateCollector(Collector):
     """Reads each server's certificates once an hour, and more often if there is a reason."""
 
     name = "certificates"
-    checks = tuple(it.id for it in (*certificates.CHECKS, certificates.WRONG_NAME))
+    checks = tuple(
+        it.id for it in (*certificates.CHECKS, certificates.WRONG_NAME, certificates.UNTRUSTED)
+    )
     interval_s = 10.0
     timeout_s = 90.0
 
@@ -66,7 +73,9 @@ class CertificateCollector(Collector):
         self._unread: dict[str, str] = {}
         """Why sites may be missing, by service."""
         self._skipped = 0
-        self._scanned_ms = 0
+        self._scanned_ms = self._sites_ms = 0
+        self._trusted_ms: dict[tuple[str, int], int] = {}
+        """When each name and port was last trusted. Unlike a reading, this outlasts a container."""
         self._scanned_pids: object = None
         self._readings: dict[TlsEndpoint, _Reading] = {}
         self._revisions: dict[str, int] = {}
@@ -83,26 +92,42 @@ class CertificateCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the certificates of the servers that are due for a check, and return findings for all known ones."""
+        deadline = time.monotonic() + READ_BUDGET_S
         self._find_endpoints(context)
-        sites = (it for own in self._sites.values() for it in own)
-        every = (*filter(None, [self._site]), *self._configured, *self._listeners, *sites)
-        self._skipped = len(every[MAX_ENDPOINTS:])
-        self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}
+        self._list_endpoints()
         self._notice_changes(context)
         before = {it: reading.chain for it, reading in self._readings.items()}
         due = [it for it in before if self._is_due(it, context)]
-        self._read_all(due, context.now_ms)
+        self._read_all(due, context, deadline)
         # Other endpoints that presented a replaced chain have probably changed too.
         replaced = {before[it] for it in due if before[it] not in ((), self._readings[it].chain)}
-        self._read_all(
-            [it for it in before if before[it] in replaced and it not in due], context.now_ms
-        )
+        if replaced:
+            others = [it for it in before if before[it] in replaced and it not in due]
+            for it in others:
+                self._readings[it].tried_ms = 0
+            self._read_all(others, context, deadline)
+            self._find_sites(context)  # A site that was removed gets another site's certificate.
+            self._list_endpoints()
         remedies: dict[tuple[str, str], Replacement] = {}
         served = tuple(self._served(context, remedies))
         self.served, self.remedies = served, remedies
         return CollectorResult(
             certificates.certificate_findings(served, context.now_ms),
             unavailable=tuple(self._unavailable(served)),
+        )
+
+    def _list_endpoints(self) -> None:
+        sites = [it for own in self._sites.values() for it in own]
+        proxied = {(it.service, it.port) for it in sites if it.has_proxy_protocol}
+        listeners = (
+            replace(it, has_proxy_protocol=(it.service, it.port) in proxied)
+            for it in self._listeners
+        )
+        every = (*filter(None, [self._site]), *self._configured, *listeners, *sites)
+        self._skipped = len(every[MAX_ENDPOINTS:])
+        self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}
+        self._trusted_ms = dict(
+            sorted(self._trusted_ms.items(), key=lambda it: -it[1])[:MAX_ENDPOINTS]
         )
 
     def _notice_changes(self, context: CheckContext) -> None:
@@ -119,10 +144,11 @@ class CertificateCollector(Collector):
         age_ms = abs(context.now_ms - self._scanned_ms)
         if age_ms >= (RESCAN_MS if pids == self._scanned_pids else DUE_MS):
             self._listeners, self._denied = tls.tls_listeners(context.services)
-            self._find_sites(context)
             # A process that is new may not listen yet, so the first scan is repeated soon.
             self._scanned_pids = pids if self._scanned_ms else None
             self._scanned_ms = context.now_ms
+        if abs(context.now_ms - self._sites_ms) >= DUE_MS:
+            self._find_sites(context)
         if self._plain_site is not None and context.now_ms >= self._redirect_due_ms:
             self._redirect_due_ms = context.now_ms + DUE_MS
             with suppress(StepError):
@@ -130,6 +156,7 @@ class CertificateCollector(Collector):
                 self._redirect_due_ms = context.now_ms + HEALTHY_MS
 
     def _find_sites(self, context: CheckContext) -> None:
+        self._sites_ms = context.now_ms
         earlier, self._sites, self._unread = self._sites, {}, {}
         for service in (it for it in context.services if it.pids):
             sites, problems = tls_sites(service)
@@ -151,8 +178,11 @@ class CertificateCollector(Collector):
             return True
         if changed_ms is not None and reading.tried_ms < changed_ms <= now_ms:
             return True
-        if endpoint.is_site and (reading.error or any(map(endpoint.rejects, reading.chain[:1]))):
-            return age_ms >= DUE_MS
+        is_rejected = any(map(endpoint.rejects, reading.chain[:1])) or (
+            reading.distrust and self._was_trusted(endpoint)
+        )
+        if endpoint.is_site and (reading.error or is_rejected):
+            return age_ms >= min(RESCAN_MS, DUE_MS << min(8, max(0, reading.failures - 1)))
         if endpoint.is_discovered and not (
             reading.chain
             and certificates.may_have_users(reading.chain[0], now_ms, was_valid=reading.was_valid)
@@ -165,23 +195,37 @@ class CertificateCollector(Collector):
         )
         return age_ms >= (DUE_MS if is_suspect else HEALTHY_MS)
 
-    def _read_all(self, endpoints: Sequence[TlsEndpoint], now_ms: int) -> None:
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(partial(self._read, now_ms=now_ms), endpoints))
+    def _was_trusted(self, endpoint: TlsEndpoint) -> bool:
+        return endpoint.is_site and (endpoint.server_name, endpoint.port) in self._trusted_ms
 
-    def _read(self, endpoint: TlsEndpoint, now_ms: int) -> None:
+    def _read_all(
+        self, endpoints: Sequence[TlsEndpoint], context: CheckContext, deadline: float
+    ) -> None:
+        """Read the configured endpoints, then those that have waited longest. The rest stay due."""
+        ordered = sorted(endpoints, key=lambda it: (it.is_discovered, self._readings[it].tried_ms))
+        read = partial(self._read, now_ms=context.now_ms, deadline=deadline)
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(read, ordered if context.once else ordered[:MAX_READS_PER_RUN]))
+
+    def _read(self, endpoint: TlsEndpoint, now_ms: int, deadline: float) -> None:
+        if time.monotonic() >= deadline:
+            return
         reading = self._readings[endpoint]
         reading.tried_ms = now_ms
         try:
             chain, peer = tls.read_chain(endpoint, now_ms)
+            # A failed verification leaves a line in the server's log, so it is repeated only with a reason.
+            is_reported = reading.distrust and (self._was_trusted(endpoint) or chain[0].is_public)
+            if endpoint.is_site and (chain != reading.chain or is_reported):
+                reading.distrust = tls.read_distrust(endpoint)
         except (OSError, ValueError) as error:
-            reading.error = failure_reason(error)
+            reading.error, reading.failures = failure_reason(error), reading.failures + 1
             # A warning outlasts a restart of the server, but an expiry must be seen to be reported.
             is_expired = any(it.not_after_ms < now_ms for it in reading.chain)
             if is_expired or now_ms - reading.read_ms > HEALTHY_MS + RESCAN_MS:
                 reading.chain = ()
             return
-        reading.server_name = endpoint.server_name
+        reading.server_name, reading.failures = endpoint.server_name, 0
         if (
             endpoint.is_discovered
             and not endpoint.is_site
@@ -194,13 +238,16 @@ class CertificateCollector(Collector):
                 reading.server_name = named.server_name
         reading.chain, reading.read_ms, reading.error = chain, now_ms, ""
         reading.is_local = tls.is_local(peer)
-        if all(it.not_after_ms >= now_ms for it in chain):
+        if all(it.not_after_ms >= now_ms for it in chain) and not endpoint.rejects(chain[0]):
             reading.was_valid, reading.last_valid = True, chain
+            if reading.distrust == "":
+                self._trusted_ms[endpoint.server_name, endpoint.port] = now_ms
 
     def _served(
         self, context: CheckContext, remedies: dict[tuple[str, str], Replacement]
     ) -> Iterator[ServedChain]:
         owners = {it.port: it.service for it in self._listeners if not it.network_pid}
+        sites = {name: it.name for it in context.system_map.sites for name in it.host_names}
         requested: set[tuple[str, int]] = set()
         requested_chains: set[tuple[str, Certificate]] = set()
         for endpoint, reading in self._readings.items():  # Discovered endpoints come last.
@@ -211,20 +258,29 @@ class CertificateCollector(Collector):
                 service = owners.get(endpoint.port, service) if reading.is_local else service
                 requested.add((service, endpoint.port))
                 requested_chains.add((service, leaf))
-            elif (service, leaf) in requested_chains and not endpoint.rejects(leaf):
+            elif (service, leaf) in requested_chains and not (
+                endpoint.rejects(leaf)
+                or (reading.distrust and (leaf.is_public or self._was_trusted(endpoint)))
+            ):
                 continue
             else:
                 has_users = (
                     (endpoint.is_site or (service, endpoint.port) not in requested)
                     and not endpoint.rejects(leaf)
-                    and (reading.was_valid or context.once)
+                    and (reading.was_valid or self._was_trusted(endpoint) or context.once)
                     and certificates.may_have_users(
                         leaf, context.now_ms, was_valid=reading.was_valid
                     )
                 )
             shown = replace(endpoint, server_name=reading.server_name)
             served = ServedChain(
-                endpoint=shown, chain=reading.chain, service=service, has_users=has_users
+                endpoint=shown,
+                chain=reading.chain,
+                service=service,
+                has_users=has_users,
+                distrust=reading.distrust or "",
+                was_trusted=self._was_trusted(endpoint),
+                site=sites.get(endpoint.server_name, ""),
             )
             self._owners[endpoint] = service
             if has_users and reading.is_local | endpoint.is_discovered:

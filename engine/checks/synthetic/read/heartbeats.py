@@ -193,16 +193,16 @@ def _has_size(path: str, min_bytes: int) -> bool:
     """Check whether a file, or the files below a directory together, have ``min_bytes``.
 
     Raises:
-        CheckUnavailableError: The directory has too many entries to tell.
+        CheckUnavailableError: The directory has too many entries, or unreadable ones, to tell.
     """
-    found, size = [Path(path)], 0
+    found, size, denied = [Path(path)], 0, ""
     for index, entry in enumerate(found):
         if index > MAX_FILES:
             raise CheckUnavailableError(
                 f"The first {MAX_FILES:,} entries in {path} have less than min_bytes. "
                 "Lower it, or name a file that the job writes last."
             )
-        with suppress(FileNotFoundError):
+        try:
             status = entry.stat(follow_symlinks=index == 0)
             if stat.S_ISDIR(status.st_mode):
                 found += islice(entry.iterdir(), MAX_FILES + 2 - len(found))
@@ -210,4 +210,13 @@ def _has_size(path: str, min_bytes: int) -> bool:
                 size += status.st_size
             if size >= min_bytes:
                 return True
+        except PermissionError:
+            denied = denied or str(entry)
+        except (FileNotFoundError, NotADirectoryError):
+            continue  # The job has replaced it.
+    if denied:
+        raise CheckUnavailableError(
+            f"The size of {path} is unknown, because {denied} cannot be read.",
+            f"read access to {denied}",
+        )
     return False

@@ -35,6 +35,7 @@ def tls_sites(service: ServiceTarget) -> tuple[list[TlsEndpoint], tuple[str, ...
             network_pid=network_pid,
             is_discovered=True,
             is_site=True,
+            has_proxy_protocol=binding.has_proxy_protocol,
         )
         for host, binding in bound
         if (address := _address_of(binding, sockets, is_own_network=not network_pid))

@@ -33,6 +33,14 @@ MAX_CHAIN = 16
 MAX_CA_FILE_BYTES = 1 << 20
 MAX_LISTENING_PROCESSES = 16
 """How many of a service's processes are searched for listening sockets. Workers inherit theirs."""
+_EXPIRED = 10
+_DISTRUST = {
+    9: "it is not valid yet",
+    18: "it is self-signed",
+    19: "its issuer is not trusted",
+    20: "its chain lacks an intermediate certificate, or its issuer is not trusted",
+}
+"""By OpenSSL's code for the result of a verification."""
 LOOPBACK_OF_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- compared, not bound
 
 
@@ -58,13 +66,41 @@ def read_chain(endpoint: TlsEndpoint, now_ms: int) -> tuple[tuple[Certificate, .
     return path, peer
 
 
+def read_distrust(endpoint: TlsEndpoint) -> str | None:
+    """Return why clients reject the chain of ``endpoint``, "" if they accept it, or None if it has expired.
+
+    Raises:
+        OSError: The connection failed.
+    """
+    try:
+        _handshake(endpoint, verify=True)
+    except ssl.SSLCertVerificationError as error:
+        return (
+            None
+            if error.verify_code == _EXPIRED
+            else _DISTRUST.get(error.verify_code, error.verify_message)
+        )
+    return ""
+
+
+def _announced(link: socket.socket, endpoint: TlsEndpoint) -> socket.socket:
+    """Send the header of the PROXY protocol, if the server expects one."""
+    if endpoint.has_proxy_protocol:
+        own, peer = link.getsockname(), link.getpeername()
+        family = "TCP6" if ":" in own[0] else "TCP4"
+        link.sendall(f"PROXY {family} {own[0]} {peer[0]} {own[1]} {peer[1]}\r\n".encode())
+    return link
+
+
 def _handshake(endpoint: TlsEndpoint, *, verify: bool) -> tuple[list[Certificate], str]:
     context = client_context(endpoint.ca_file, verify=verify)
     context.check_hostname = False
     address = Endpoint(host=endpoint.host, port=endpoint.port, network_pid=endpoint.network_pid)
     with (
         open_socket(address, TIMEOUT_S) as plain,
-        context.wrap_socket(plain, server_hostname=endpoint.server_name or None) as link,
+        context.wrap_socket(
+            _announced(plain, endpoint), server_hostname=endpoint.server_name or None
+        ) as link,
     ):
         # These methods have public wrappers only from Python 3.13 on.
         inner = link._sslobj  # type: ignore[attr-defined]  # noqa: SLF001
@@ -98,6 +134,12 @@ def parse_certificates(pem: bytes) -> list[Certificate]:
         common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
         return str(common[0].value) if common else certificate.subject.rfc4514_string()
 
+    def is_public(certificate: x509.Certificate) -> bool:
+        with suppress(x509.DuplicateExtension, ValueError):
+            kind = x509.PrecertificateSignedCertificateTimestamps
+            return any(it.oid == kind.oid for it in certificate.extensions)
+        return False
+
     try:
         return [
             Certificate(
@@ -108,6 +150,7 @@ def parse_certificates(pem: bytes) -> list[Certificate]:
                 not_after_ms=1_000 * int(it.not_valid_after_utc.timestamp()),
                 fingerprint=it.fingerprint(SHA256()).hex(),
                 names=names_of(it),
+                is_public=is_public(it),
                 pem=it.public_bytes(Encoding.PEM).decode(),
             )
             for it in x509.load_pem_x509_certificates(pem)

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 PEM = serialization.Encoding.PEM
 
 
-def issue(name, days_left, lifetime=90, by=None, key=None):
+def issue(name, days_left, lifetime=90, by=None, key=None, extension=None):
     """Return a certificate and its key. A name without a dot makes an authority."""
     key = key or ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
@@ -26,6 +26,8 @@ def issue(name, days_left, lifetime=90, by=None, key=None):
         end - timedelta(days=lifetime),
         end,
     ).add_extension(x509.BasicConstraints("." not in name, None), critical=True)
+    if extension:
+        builder = builder.add_extension(extension, False)
     if "." in name:
         builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), False)
     return builder.sign(by[1] if by else key, hashes.SHA256()), key

@@ -146,3 +146,19 @@ def test_a_directory_counts_by_the_size_of_its_files(tmp_path):
         assert collector.collect(CheckContext(now_ms=0)).findings
         (tmp_path / "monday/tables" / name).write_text("12345")
     assert not collector.collect(CheckContext(now_ms=0)).findings
+
+
+def test_an_unreadable_directory_matters_only_if_the_rest_is_too_small(tmp_path, monkeypatch):
+    def entries(path, listing=Path.iterdir):
+        if path.name == "private":
+            raise PermissionError
+        return sorted(listing(path))
+
+    monkeypatch.setattr(Path, "iterdir", entries)
+    collector = JobFileCollector(HeartbeatConfig("dump", "1d", files=f"{tmp_path}/*", min_bytes=5))
+    (tmp_path / "monday/private").mkdir(parents=True)
+    context = CheckContext(now_ms=int(1_000 * tmp_path.stat().st_mtime))
+    with pytest.raises(CheckUnavailableError, match="private"):
+        collector.collect(context)
+    (tmp_path / "monday/tables").write_text("12345")
+    assert not collector.collect(context).findings

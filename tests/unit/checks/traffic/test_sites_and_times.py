@@ -77,7 +77,7 @@ def test_a_declared_format_gives_each_field_and_only_configured_sites():
 def test_a_small_site_is_named_and_its_route_keeps_the_name_that_settings_use():
     small = requests(-200, -60, site="b.test") + requests(-60, 0, 502, site="b.test")
     [found] = critical(replayed(small + 60 * requests(-200, 0, site="a.test")))
-    assert "GET / on b.test" in found.summary
+    assert found.summary.startswith("b.test: ")
     assert found.object.name == "GET /"
 
 
@@ -90,9 +90,9 @@ def test_clients_behind_an_unlisted_proxy_page_but_justify_no_action():
 
 
 @pytest.mark.parametrize(
-    ("query", "count"), [("wait=1m", 0), ("timeoutSeconds=25", 0), ("timeout=5", 1), ("page=25", 1)]
+    ("query", "count"), [("wait=1m", 1), ("timeoutSeconds=25", 0), ("timeout=5", 1), ("page=25", 1)]
 )
-def test_a_request_is_not_slow_within_the_wait_that_it_asked_for(query, count):
+def test_a_request_is_not_slow_if_it_takes_the_wait_that_it_asked_for(query, count):
     quick = requests(-200, -60, target=f"/a?{query}", duration_ms=50)
     held = requests(-60, 0, target=f"/a?{query}", duration_ms=25_010)
     assert len(critical(replayed(quick + held))) == count
