@@ -54,7 +54,8 @@ class DeclaredLog(NamedTuple):
             return None
         request.layout = 1 + (self.patterns.index(found.re) if found else len(self.patterns))
         has_more = fields.get("_rest") or not _UNDERSTOOD.issuperset(fields)
-        if has_more and (detected := parse_common(line) or parse_json(line)):
+        is_combined = line.endswith(f'" "{request.agent}"')
+        if has_more and not is_combined and (detected := parse_common(line) or parse_json(line)):
             request.fill_from(detected)
         if not self.only_site:
             # A client can send any Host header, so only configured names count.

@@ -1,5 +1,7 @@
 """Finds the TLS sites in the configuration of a local proxy."""
 
+from collections.abc import Sequence
+
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS, network_of, socket_inodes
 from engine.checks.synthetic.certificates import TlsEndpoint
@@ -44,7 +46,9 @@ def tls_sites(service: ServiceTarget) -> tuple[list[TlsEndpoint], tuple[str, ...
     return list(found.values()), config.problems
 
 
-def _address_of(binding: Binding, sockets: list[tuple[str, int]], *, is_own_network: bool) -> str:
+def _address_of(
+    binding: Binding, sockets: Sequence[tuple[str, int]], *, is_own_network: bool
+) -> str:
     """Return the address at which one of ``sockets`` serves ``binding``, or ""."""
     for host in (host for host, port in sockets if port == binding.port):
         if binding.host in ("", host):
