@@ -63,6 +63,8 @@ RARE_IDLE_MS, IDLE_MS = 600_000, 25 * 3_600_000
 MAX_REPLAY_S = 3_600
 MIN_BUFFERED_MS = 30_000
 """Lines that cover this much time, and arrive together after as long a pause, count at their own times."""
+MIN_FLUSHED_LINES = 20
+"""Fewer old lines may be slow requests, which some servers log with their starting times."""
 MAX_SITE_ROUTES = 512
 """With this many routes in a shared log, further ones count as their site's other routes."""
 MAX_SITES = 256
@@ -168,14 +170,15 @@ class LogMonitor:
         """
         batch, since_ms = list(requests), self._logged_ms
         by_upstream: dict[str, Reading]
-        if now_ms - since_ms >= MIN_BUFFERED_MS and 1_000 * span_seconds(batch) >= MIN_BUFFERED_MS:
+        ended_ms = _end_of_flush(batch, since_ms, now_ms)
+        if ended_ms is not None:
             by_upstream = defaultdict(Reading)
-            for at_ms, group in _by_second(batch, now_ms):
+            for at_ms, group in _by_second(batch, ended_ms):
                 for name, part in self._add(max(since_ms, at_ms), group, weight).items():
                     _merge(by_upstream[name], part)
         else:
             by_upstream = self._add(now_ms, batch, weight)
-        self._logged_ms = now_ms if batch else since_ms
+        self._logged_ms = (ended_ms or now_ms) if batch else since_ms
         if count := sum(it.requests for it in by_upstream.values()):
             clients = set[int]()
             for reading in by_upstream.values():
@@ -396,6 +399,16 @@ class LogMonitor:
         for name, series in self.routes.items():
             if not series.is_served and without_site(name) not in (OTHER_ROUTES, UNSERVED_ROUTES):
                 yield name, series
+
+
+def _end_of_flush(batch: Sequence[Request], since_ms: int, now_ms: int) -> int | None:
+    """Return the time of the last line if ``batch`` was buffered since ``since_ms``, or else None."""
+    if not batch or now_ms - since_ms < MIN_BUFFERED_MS:
+        return None
+    last_ms = int(1_000 * (stamp_seconds(batch[-1].stamp) or 0)) + max(0, batch[-1].duration_ms)
+    if len(batch) >= MIN_FLUSHED_LINES and 0 < since_ms <= last_ms <= now_ms - MIN_BUFFERED_MS:
+        return last_ms  # The rest of the buffer, or another worker's, may follow.
+    return now_ms if 1_000 * span_seconds(batch) >= MIN_BUFFERED_MS else None
 
 
 def _by_second(requests: Sequence[Request], written_ms: int) -> Iterator[tuple[int, list[Request]]]:

@@ -124,3 +124,12 @@ def test_logs_that_are_not_understood_or_exceed_the_limit_are_listed(tmp_path):
     assert [it.name for it in collected(*logs).unavailable] == [
         f"access log {logs[it]}" for it in (0, -1)
     ]
+
+
+@pytest.mark.parametrize("split", [25, 100, 200, 290])
+def test_a_flush_that_is_read_in_two_parts_keeps_its_times(split):
+    monitor = replayed(requests(-600, -300), NOW_S - 300)
+    flushed = requests(-300, -180) + requests(-180, 0, 502)
+    monitor.add(1_000 * (NOW_S - 1), flushed[:split])
+    monitor.add(1_000 * NOW_S, flushed[split:])
+    assert len(critical(monitor)) == 1
