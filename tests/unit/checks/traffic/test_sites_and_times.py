@@ -77,7 +77,7 @@ def test_a_declared_format_gives_each_field_and_only_configured_sites():
 def test_a_small_site_is_named_and_its_route_keeps_the_name_that_settings_use():
     small = requests(-200, -60, site="b.test") + requests(-60, 0, 502, site="b.test")
     [found] = critical(replayed(small + 60 * requests(-200, 0, site="a.test")))
-    assert "GET / on b.test" in found.summary
+    assert found.summary.startswith("b.test: ")
     assert found.object.name == "GET /"
 
 
@@ -90,9 +90,9 @@ def test_clients_behind_an_unlisted_proxy_page_but_justify_no_action():
 
 
 @pytest.mark.parametrize(
-    ("query", "count"), [("wait=1m", 0), ("timeoutSeconds=25", 0), ("timeout=5", 1), ("page=25", 1)]
+    ("query", "count"), [("wait=1m", 1), ("timeoutSeconds=25", 0), ("timeout=5", 1), ("page=25", 1)]
 )
-def test_a_request_is_not_slow_within_the_wait_that_it_asked_for(query, count):
+def test_a_request_is_not_slow_if_it_takes_the_wait_that_it_asked_for(query, count):
     quick = requests(-200, -60, target=f"/a?{query}", duration_ms=50)
     held = requests(-60, 0, target=f"/a?{query}", duration_ms=25_010)
     assert len(critical(replayed(quick + held))) == count
@@ -124,3 +124,12 @@ def test_logs_that_are_not_understood_or_exceed_the_limit_are_listed(tmp_path):
     assert [it.name for it in collected(*logs).unavailable] == [
         f"access log {logs[it]}" for it in (0, -1)
     ]
+
+
+@pytest.mark.parametrize("split", [25, 100, 200, 290])
+def test_a_flush_that_is_read_in_two_parts_keeps_its_times(split):
+    monitor = replayed(requests(-600, -300), NOW_S - 300)
+    flushed = requests(-300, -180) + requests(-180, 0, 502)
+    monitor.add(1_000 * (NOW_S - 1), flushed[:split])
+    monitor.add(1_000 * NOW_S, flushed[split:])
+    assert len(critical(monitor)) == 1
