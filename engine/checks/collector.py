@@ -121,7 +121,7 @@ class Collector(ABC):
     timeout_s: float = 10.0
     """A run that takes longer is reported as unavailable until it returns."""
     runs_first: bool = False
-    """Whether a single run of all checks needs this collector's result for the others."""
+    """Whether the other collectors wait for this one's first result."""
 
     @abstractmethod
     def collect(self, context: CheckContext) -> CollectorResult:

@@ -42,7 +42,7 @@ def machine_collectors(
             SiteCollector(
                 config.site,
                 state_dir,
-                access_logs if hasattr(access_logs, "site_requests") else None,
+                access_logs,
                 mapper.sample,
             ),
         )

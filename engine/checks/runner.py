@@ -25,6 +25,7 @@ DEEP_FINDING_MS = 600_000
 """A critical finding causes deep collection for this long. One that stays for days must not cost CPU."""
 RESCAN_INTERVAL_S = 2.0
 """How often the runner looks whether a service has started that needs a collector."""
+FIRST_RUN_WAIT_S = 2.0
 MAX_COLLECTORS = 128
 """Each collector has a thread while it runs."""
 
@@ -67,6 +68,7 @@ class CheckScheduler:
         self.changes: Callable[[], Hashable] = tuple
         """Returns a value that differs after the change log has recorded a change."""
         self._probe_requests = 0
+        self._has_first_run = asyncio.Event()
         self.on_change: Callable[[], None] = lambda: None
         """Called when a finding appears, disappears or changes its severity."""
 
@@ -153,8 +155,14 @@ class CheckScheduler:
         return added
 
     async def _repeat(self, collector: Collector) -> None:
+        if any(it.runs_first and it is not collector for it in self._collectors.values()):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(FIRST_RUN_WAIT_S):
+                    await self._has_first_run.wait()
         while True:
             await self._collect(collector, once=False)
+            if collector.runs_first:
+                self._has_first_run.set()
             deepened, ended_s = self._deepened, self._monotonic_s()
             if not self.is_deep:
                 with suppress(TimeoutError):

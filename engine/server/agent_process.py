@@ -64,6 +64,7 @@ from engine.core.types import (
 from engine.recording.inputs import EntryApplied, RawRecord, TelemetryReset
 from engine.recording.journal import DIRECTORY as JOURNAL_DIRECTORY
 from engine.recording.journal import InputJournal
+from engine.recording.repeated_maps import RepeatedMaps
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.agent_successor import wait_for_takeover
 from engine.server.demo_telemetry import collect_demo
@@ -147,6 +148,7 @@ class Agent:
         self._snapshots.settle()
         self._accusations = Accusations(self._replay)
         self._settings = settings_of(paths, self._council.manifest)
+        self._maps = RepeatedMaps()
         self._journal = InputJournal(folder / JOURNAL_DIRECTORY)
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
@@ -357,7 +359,7 @@ class Agent:
 
     def _see(self, seen: Observation) -> None:
         now = self._now()
-        self._journal.add(now.unix_ms, seen)
+        self._journal.add(now.unix_ms, self._maps.without_repeat(seen))
         self._window.add(seen)
         self._schedule.see(seen, now.monotonic_ms)
 

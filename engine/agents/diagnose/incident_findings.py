@@ -153,6 +153,11 @@ class IncidentFindings:
         if is_user_facing(incident, manifest):
             seen = (it.signal for found in incident.witnesses.values() for it in found)
             services |= {it.service for it in seen if is_external_caller(it.caller, manifest)}
+        # Of several sites that fail together, the first leads. Its cause may explain the others.
+        down = {it.service for it in self._window.checks.critical(now_ms) if it.is_site_outage}
+        first = next((it.service for it in loud if it.caller == VISITORS), None)
+        if first in down:
+            services -= down - {first}
         opened_by = known.opened_by if known is not None else frozenset()
         if is_about_findings(incident) and not opened_by:
             recorded = set(self._recorded(incident))
@@ -176,7 +181,7 @@ class IncidentFindings:
             onsets = [max(since_ms, now_ms - MAX_DETECTION_MS)]
         return min(onsets, default=now_ms)
 
-    def concerns_site(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
+    def _concerns_site(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
         """Check whether a site's outage has the cause of ``incident``. If not, it needs its own incident."""
         outage, manifest = self._outages[incident.key], self._council.manifest
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
@@ -233,7 +238,9 @@ class IncidentFindings:
             is_cause = cause is not None and cause.finding.digest == finding.digest
             return is_cause and explains(finding, outage, manifest)
         if finding.is_site_outage:
-            return self.concerns_site(incident, finding)
+            return finding.digest not in self._window.checks.muted and self._concerns_site(
+                incident, finding
+            )
         if finding.is_traffic:
             is_in_scope = signal.service in scope_of(incident, manifest).suspects
             is_in_scope &= signal.service not in unrelated_backends(

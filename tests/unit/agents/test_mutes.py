@@ -5,6 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject, FindingSeverity
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.cli import CommandError
 from engine.cli.mute import find_target
 from engine.config.discovery.known_problems import known_problems_text
@@ -38,7 +39,6 @@ from tests.unit.agents.checked_site import (
     CHECKS,
     DB,
     DISK,
-    FILLING,
     FLEET,
     LOCK,
     PROXY,
@@ -49,7 +49,6 @@ from tests.unit.agents.checked_site import (
     Site,
 )
 
-SITE_DOWN = replace(FILLING, id="site.down")
 SITES = ("a.example", "b.example")
 
 
@@ -109,7 +108,7 @@ class Server(Site):
         )
 
     def break_site(self, name):
-        self.find(SITE_DOWN, PROXY, site=name, object=CheckedObject("site", name))
+        self.find(SITE_DOWN, PROXY, value=403, site=name, object=CheckedObject("site", name))
         self.findings[name] = self.findings.pop(SITE_DOWN.id)
 
     @property
