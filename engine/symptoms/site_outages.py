@@ -22,17 +22,28 @@ def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset
 def unrelated_backends(
     window: SlidingWindow, failing: Collection[ServiceName], now_ms: int
 ) -> frozenset[ServiceName]:
-    """Return the backends of the other sites, if the outage of ``failing`` is that of particular sites."""
-    own = [
-        it for it in window.checks.critical(now_ms) if it.is_site_outage and it.service in failing
-    ]
-    if not own:
+    """Return the services that serve only other sites than those of the ``failing`` services.
+
+    That includes a proxy that refuses one of the sites that it serves by itself.
+    """
+    sites = window.checks.sites.values()
+    down = [it for it in window.checks.critical(now_ms) if it.is_site_outage]
+    own = [it for it in down if it.service in failing]
+    backends = {ServiceName(name) for it in sites for name in it.callees}
+    proxies = {ServiceName(it.proxy) for it in sites}
+    if not own and (backends.isdisjoint(failing) or not proxies.isdisjoint(failing)):
         return frozenset()
     names = {it.site for it in own}
-    needed = frozenset(failing).union(*(services_behind(it, window) for it in own))
-    sites = window.checks.sites.values()
-    others = {name for it in sites if it.name not in names for name in it.callees}
-    return frozenset(map(ServiceName, others)) - needed
+    related = (
+        it for it in sites if it.name in names or any(name in failing for name in it.callees)
+    )
+    serving = {*failing, *(ServiceName(name) for it in related for name in it.callees)}
+    refusing = {it.service for it in down if it.recorded.value in OWN_STATUSES} & proxies
+    return (
+        frozenset(backends | refusing)
+        - serving
+        - with_dependencies(serving - proxies, window.manifest)
+    )
 
 
 def relaying_proxies(

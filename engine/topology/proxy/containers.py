@@ -80,7 +80,7 @@ class ContainerList:
             # The proxy's user chooses the path, and must not direct root to another kind of server.
             if path.name not in ("docker.sock", "podman.sock"):
                 return "the endpoint is not a local docker.sock or podman.sock"
-            listed = _get(path, "/containers/json?all=1", list[_Listed], deadline)
+            listed = ask_docker(path, "/containers/json?all=1", list[_Listed], deadline)
             return [
                 self._container(it, path, deadline) for it in sorted(listed, key=lambda it: it.id)
             ]
@@ -93,7 +93,7 @@ class ContainerList:
         labels, ports = listed.labels or {}, [it.private_port for it in listed.ports or ()]
         if not ports and any(it.startswith("traefik.") for it in labels):
             if listed.id not in self._exposed:  # The list has no ports for a stopped container.
-                config = _get(
+                config = ask_docker(
                     path, f"/containers/{quote(listed.id, safe='')}/json", _Inspected, deadline
                 ).config
                 self._exposed[listed.id] = [
@@ -111,7 +111,8 @@ class ContainerList:
         )
 
 
-def _get(path: Path, target: str, kind: type[T], deadline: float) -> T:
+def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:
+    """Send a GET request to the socket at ``path``, which must not be a link, and decode the response."""
     handle, data = os.open(path, os.O_PATH | os.O_NOFOLLOW), bytearray()
     try:
         with socket.socket(socket.AF_UNIX) as link:

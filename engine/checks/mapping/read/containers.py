@@ -1,14 +1,16 @@
 """Asks Docker for the host names and the published ports of containers."""
 
 import os
-import socket
+import time
 from collections.abc import Iterable
 from contextlib import suppress
-from http.client import HTTPException, HTTPResponse
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
+from engine.core.codec import Malformed
+from engine.topology.proxy.containers import DOCKER_SOCKET, TIMEOUT_S, ask_docker
 from engine.topology.proxy.model import Address
 
 
@@ -22,7 +24,7 @@ class ContainerAddresses(NamedTuple):
 
 class _Port(msgspec.Struct, rename="pascal"):
     host_ip: str
-    host_port: int
+    host_port: str
 
 
 class _Network(msgspec.Struct, rename="pascal"):
@@ -42,10 +44,12 @@ class _Container(msgspec.Struct, rename="pascal"):
 def read_container_addresses(ids: Iterable[str]) -> ContainerAddresses:
     """Return the addresses of the containers that Docker describes."""
     names, networks, published = set[str](), set[str](), set[Address]()
+    path = Path(os.environ.get("DOCKER_HOST", DOCKER_SOCKET).removeprefix("unix://"))
+    deadline_s = time.monotonic() + TIMEOUT_S
     for container in ids:
-        with suppress(OSError, HTTPException, ValueError):
-            found = msgspec.json.decode(
-                _get(f"/containers/{container}/json"), type=_Container, strict=False
+        with suppress(OSError, Malformed, ValueError):
+            found = ask_docker(
+                path.resolve(), f"/containers/{container}/json", _Container, deadline_s
             )
             names.add(found.name.lstrip("/"))
             for name, network in (found.network_settings.networks or {}).items():
@@ -53,18 +57,10 @@ def read_container_addresses(ids: Iterable[str]) -> ContainerAddresses:
                 names.update(network.aliases or ())
             for port, bound in (found.network_settings.ports or {}).items():
                 published |= {
-                    Address(it.host_ip, it.host_port) for it in bound or () if port.endswith("/tcp")
+                    Address(it.host_ip, int(it.host_port))
+                    for it in bound or ()
+                    if port.endswith("/tcp")
                 }
     return ContainerAddresses(
         frozenset(map(str.lower, names)), frozenset(networks), frozenset(published)
     )
-
-
-def _get(path: str) -> bytes:
-    with socket.socket(socket.AF_UNIX) as link:
-        link.settimeout(2)
-        link.connect(os.environ.get("DOCKER_HOST", "/var/run/docker.sock").removeprefix("unix://"))
-        link.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-        with HTTPResponse(link) as response:
-            response.begin()
-            return response.read(1 << 20)

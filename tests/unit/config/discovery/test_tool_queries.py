@@ -67,7 +67,7 @@ def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
     monkeypatch.chdir(tmp_path)
     # These services are fictitious: they have no connections to sample, and other processes may use
     # their ports.
-    monkeypatch.setattr("engine.config.discovery.scan.SAMPLE_CONNECTIONS_S", 0.0)
+    monkeypatch.setattr("engine.config.discovery.mapping.SAMPLE_CONNECTIONS_S", 0.0)
     monkeypatch.setattr("asyncio.selector_events.BaseSelectorEventLoop.sock_connect", _refused)
     return Tools(folder)
 
