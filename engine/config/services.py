@@ -98,8 +98,8 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
         _put(rest, "health", name, row.pop("health", None))
         _put(rest, "host", name, row.pop("host", None))
         _put(rest, "expect", name, row.pop("expect", None))
-        log = row.pop("log", None)
-        if log is not None:
+        logs = row.pop("log", [])
+        for log in logs if isinstance(logs, list) else [logs]:
             table = {"path": log, "format": "plain"} if isinstance(log, str) else _table("log", log)
             rest["log"] = [*_list(rest, "log"), {**table, "service": name}]
     return _manifest(found, rows, calls, default_name), rest
