@@ -1,6 +1,7 @@
 """Describes the services that run without a container for the observers of changes. No I/O."""
 
 from engine.changes.host.launch import HostService
+from engine.remediation.orchestrators.pm2.binding import Pm2
 from engine.remediation.resources.bindings import Binding, CommandBinding, Supervisord, Systemd
 
 
@@ -10,6 +11,7 @@ def host_service(binding: Binding | None, files: tuple[str, ...] = ()) -> HostSe
         return HostService(
             unit=binding.unit,
             is_user_unit=binding.user,
+            owner=binding.owner,
             release_link=binding.release_link,
             files=files,
         )
@@ -20,4 +22,4 @@ def host_service(binding: Binding | None, files: tuple[str, ...] = ()) -> HostSe
             release_link=binding.release_link,
             files=files,
         )
-    return HostService(files=files) if isinstance(binding, CommandBinding) else None
+    return HostService(files=files) if isinstance(binding, (CommandBinding, Pm2)) else None

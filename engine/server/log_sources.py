@@ -5,24 +5,27 @@ further configuration.
 """
 
 import os
-import shlex
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
+from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.registry import logs_module
 from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.remediation.orchestrators.systemd.logs import recent_journal_line
 from engine.server.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
 from engine.server.docker_log_stream import DockerLogs
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.followed_logs import FollowedLog
+from engine.telemetry.followed_logs import FollowedLog, LineSource
 from engine.telemetry.log_commands import (
     Argv,
     CommandLog,
@@ -34,6 +37,7 @@ from engine.telemetry.log_commands import (
     journalctl,
 )
 from engine.telemetry.log_rotation import tail_of
+from engine.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
 
 __all__ = ["LogSources"]
 
@@ -47,14 +51,17 @@ class LogSources:
         clock: Clock,
         actuator: Path | None = None,
         speaks: Callable[[str], str] | None = None,
+        *,
+        is_sandboxed: bool = False,
     ) -> None:
         """Select the logs to follow from ``settings``.
 
         Logs that need privileges are read through the actuator's socket ``actuator``, if one is
         given. ``speaks`` returns which process instance of a service has the most relevant log, if
-        that is known.
+        that is known. ``is_sandboxed`` tells whether some directories are hidden from this process.
         """
         self._actuator = actuator
+        self._is_sandboxed = is_sandboxed
         self.behind_rights: dict[str, Argv] = {}
         """The log commands that the actuator runs for all readers, by name.
 
@@ -69,8 +76,8 @@ class LogSources:
         self.logs: list[FollowedLog] = []
         self.commands: list[CommandLog] = []
         self._clock = clock
-        self._units: dict[bool, dict[str, str]] = {False: {}, True: {}}
-        """The service of each systemd unit, grouped by whether it is a user unit."""
+        self._units: dict[tuple[bool, str], dict[str, str]] = {(False, ""): {}}
+        """The service of each systemd unit, grouped by whether it is a user unit and by its owner."""
         self._levels = {_full_unit_name(it.unit): it.level for it in settings.log if it.unit}
         by_file: dict[str, list[LogFile]] = {}
         for log in settings.log:
@@ -86,7 +93,8 @@ class LogSources:
         journalled = {log.service for log in settings.log if not log.path}
         for service, binding in settings.resources.items():
             if isinstance(binding, Systemd) and service not in journalled:
-                self._units[binding.user][_full_unit_name(binding.unit)] = service
+                units = self._units.setdefault((binding.user, binding.owner), {})
+                units[_full_unit_name(binding.unit)] = service
             elif (
                 isinstance(binding, OrchestratorBinding)
                 and binding.keeps_log
@@ -105,19 +113,25 @@ class LogSources:
                     from engine.remediation.orchestrators.kubernetes.watch import pod_logs
 
                     self.openers[name] = pod_logs.pod_log_opener(binding, chosen)
-        for user, units in self._units.items():
-            self._follow_units(units, user=user)
+        for (user, owner), units in self._units.items():
+            with suppress(StateUnavailableError):  # The unit's state reports a missing user.
+                self._follow_units(units, account_of(owner).pw_uid if owner else None, user=user)
 
     def _follow_file(self, logs: list[LogFile], all_paths: list[str]) -> None:
         """Follow a log file once, even if several services write to it, so that an error counts only once."""
         log, writers = logs[0], tuple(dict.fromkeys(it.service for it in logs))
         level = next((it.level for it in logs if it.level), "")
-        tail = tail_of(log.path, all_paths)
+        tail: LineSource = tail_of(log.path, all_paths)
+        name = f"file {log.path}"
+        self.openers[name] = file_relay(log.path, all_paths)
+        if relay := self._share(name, RELAY_COMMAND):
+            tail = relayed = RelayedFile(tail, self._clock, relay, is_sandboxed=self._is_sandboxed)
+            self.commands.append(relayed)
         self.logs.append(FollowedLog(log.path, log.service, log.format, tail, level, writers))
 
     def _follow_named(self, log: LogFile) -> None:
         if log.unit:
-            self._units[False][_full_unit_name(log.unit)] = log.service
+            self._units[False, ""][_full_unit_name(log.unit)] = log.service
         elif log.container:
             name, argv = f"of container {log.container}", docker_logs(log.container)
             self._ask(name, log.service, argv, log.level)
@@ -156,24 +170,25 @@ class LogSources:
         self.commands.append(command)
         self.logs.append(FollowedLog(name, service, LogFormat.PLAIN, command, level, writers))
 
-    def _follow_units(self, units: dict[str, str], *, user: bool) -> None:
+    def _follow_units(self, units: dict[str, str], uid: int | None, *, user: bool) -> None:
         if not units:
             return
-        name, option = ("user journal", "--user-unit") if user else ("journal", "--unit")
+        suffix = "" if uid is None else f" of user {uid}"
+        name = f"user journal{suffix}" if user else "journal"
         self.taps[name] = JournalTap(
             {
                 unit: self._access_stream(
-                    service, shlex.join(("journalctl", f"{option}={unit}", "--lines=200"))
+                    service, recent_journal_line(unit, 200, user=user, uid=uid)
                 )
                 for unit, service in units.items()
             }
         )
-        opened = self._share(name, journalctl(tuple(units), user=user))
-        journal = JournalFollower(tuple(units), self._clock, user=user, opened=opened)
+        opened = self._share(name, journalctl(tuple(units), user=user, uid=uid))
+        journal = JournalFollower(tuple(units), self._clock, user=user, opened=opened, uid=uid)
         self.commands.append(journal.command)
         self.logs += [
             FollowedLog(
-                *(f"of {unit}", service, LogFormat.JOURNALD, JournalUnit(journal, unit)),
+                *(f"of {unit}{suffix}", service, LogFormat.JOURNALD, JournalUnit(journal, unit)),
                 self._levels.get(unit, ""),
             )
             for unit, service in units.items()

@@ -240,9 +240,10 @@ class JournalFollower:
         *,
         user: bool = False,
         opened: LogOpener | None = None,
+        uid: int | None = None,
     ) -> None:
         """Follow ``units``. If another process runs ``journalctl``, ``opened`` opens its output."""
-        self.command = CommandLog(journalctl(units, user=user), clock, opened)
+        self.command = CommandLog(journalctl(units, user=user, uid=uid), clock, opened)
         self._by_unit: dict[str, deque[bytes]] = {unit: deque(maxlen=MAX_WAITING) for unit in units}
 
     def of(self, unit: str) -> list[bytes]:

@@ -10,7 +10,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.telemetry.log_names import name_patterns
-from engine.telemetry.logs import MAX_LINE_BYTES, OpenLog, Tail, read_problem
+from engine.telemetry.logs import (
+    MAX_LINE_BYTES,
+    FileOpener,
+    OpenLog,
+    Tail,
+    open_log_file,
+    read_problem,
+)
 
 __all__ = ["RotatingTail", "current_file", "tail_of"]
 
@@ -29,13 +36,15 @@ class _File(NamedTuple):
     size: int
 
 
-def tail_of(path: str, excluded: Collection[str] = ()) -> "Tail | RotatingTail":
+def tail_of(
+    path: str, excluded: Collection[str] = (), opener: FileOpener = open_log_file
+) -> "Tail | RotatingTail":
     """Return a reader that follows the log at ``path``, also across dated or numbered file names.
 
     ``excluded`` lists the paths of other logs, which must not be read.
     """
     is_fixed = all(isinstance(it, str) for it in name_patterns(path))
-    return Tail(Path(path)) if is_fixed else RotatingTail(path, excluded)
+    return Tail(Path(path), opener) if is_fixed else RotatingTail(path, excluded, opener)
 
 
 def current_file(path: str) -> Path:
@@ -89,11 +98,14 @@ class RotatingTail:
     Files are identified by inode, so a file that is renamed is not read twice.
     """
 
-    def __init__(self, path: str, excluded: Collection[str] = ()) -> None:
+    def __init__(
+        self, path: str, excluded: Collection[str] = (), opener: FileOpener = open_log_file
+    ) -> None:
         """Follow ``path`` and its variants, except the ``excluded`` paths."""
         self.trouble = ""
         """Why the newest file cannot be read, or an empty string."""
         self._path = Path(path)
+        self._opener = opener
         self._patterns = name_patterns(path)
         self._excluded = {Path(it) for it in excluded} - {self._path}
         self._open: dict[tuple[int, int], OpenLog] = {}
@@ -152,7 +164,9 @@ class RotatingTail:
             is_old = before is None or is_truncated or file.changed_ns < self._newest_ns
             offset = file.size if is_old else (before or {}).get(file.identity, 0)
             try:
-                self._open[file.identity] = OpenLog(file.path, from_end=False, offset=offset)
+                self._open[file.identity] = OpenLog(
+                    file.path, from_end=False, offset=offset, opener=self._opener
+                )
             except OSError as error:
                 self.trouble = read_problem(error) if file is newest[0] else self.trouble
         if newest:

@@ -241,14 +241,24 @@ class TemplateCounter:
         return known
 
 
+FileOpener = Callable[[Path], int]
+"""Opens a file for reading, and returns its descriptor."""
+
+
+def open_log_file(path: Path) -> int:
+    """Open a log file. Without ``O_NONBLOCK``, a named pipe at this path would block the process."""
+    return os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+
+
 class OpenLog:
     """An open log file with a read offset. It stays readable after a rename or deletion."""
 
-    def __init__(self, path: Path, *, from_end: bool, offset: int = 0) -> None:
+    def __init__(
+        self, path: Path, *, from_end: bool, offset: int = 0, opener: FileOpener = open_log_file
+    ) -> None:
         self.lines = LineAssembler()
         self.skipped_bytes = 0
-        # Without O_NONBLOCK, a named pipe at this path would block the process.
-        self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        self._descriptor = opener(path)
         self.close = weakref.finalize(self, os.close, self._descriptor)
         status = os.fstat(self._descriptor)
         self._identity = (status.st_dev, status.st_ino)
@@ -301,7 +311,7 @@ class OpenLog:
 
 _READ_ERROR_HINTS: dict[type[OSError], str] = {
     FileNotFoundError: "no such file; check the path",
-    PermissionError: "permission denied; run: chmod a+r FILE",
+    PermissionError: "permission denied; after `connect --install` as root, the actuator reads it",
 }
 
 
@@ -317,8 +327,9 @@ class Tail:
     the log yet.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, opener: FileOpener = open_log_file) -> None:
         self._path = path
+        self._opener = opener
         self._files: list[OpenLog] = []
         """The previous file, if it still exists, and the current file."""
         self._first = True
@@ -347,7 +358,7 @@ class Tail:
         try:
             if not self._files or not self._files[-1].is_at(self._path):
                 # Skip lines written before the first poll.
-                self._files.append(OpenLog(self._path, from_end=self._first))
+                self._files.append(OpenLog(self._path, from_end=self._first, opener=self._opener))
             self.trouble = ""
         except OSError as error:
             # The next poll tries again.

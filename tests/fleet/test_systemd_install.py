@@ -179,7 +179,7 @@ def test_old_units_run_the_new_code_until_another_installation_converts_them(
     host.install(SETTINGS + '[[log]]\nservice = "web"\npath = "/var/log/web.log"\n')
 
     assert_isolated(host, DATA, 6)
-    assert "/var/log/web.log, but the agents cannot" in host.doctor()
+    assert "/var/log/web.log, but the agents cannot" not in host.doctor()
     # Only root can start another launcher, so the whole unit must restart.
     (launcher,), engine = host.processes("isolation.launcher"), host.pid_of(UNIT)
     host.shell(f"kill -9 {launcher}")

@@ -25,6 +25,8 @@ class HostService(msgspec.Struct, frozen=True, kw_only=True):
 
     unit: str = ""
     is_user_unit: bool = False
+    owner: str = ""
+    """The user whose user unit it is, if that is another user."""
     supervisor_socket: str = ""
     program: str = ""
     """The supervisord program, as ``program`` or ``group:program``."""
@@ -79,6 +81,10 @@ def process_variables(environ: str) -> dict[str, str] | None:
     entries = [it.partition("=") for it in environ.removesuffix("\0").split("\0")]
     if not _NAME.fullmatch(entries[0][0]) or not all(it[1] for it in entries):
         return None
+    if any(name == "pm_id" for name, _, _ in entries):
+        # PM2 passes its own bookkeeping, such as restart_time, in variables with lower-case names.
+        entries = [it for it in entries if it[0].isupper() and it[0] != "NODE_APP_INSTANCE"]
+    entries = [it for it in entries if it[0] not in ("NODE_UNIQUE_ID", "pm2_env")]
     return {name: value for name, _, value in entries if not _VOLATILE.fullmatch(name)}
 
 

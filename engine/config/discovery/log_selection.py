@@ -1,13 +1,15 @@
-"""Selection of a service's log among the files that it writes. No I/O."""
+"""Selection of a service's logs among the files that it writes. No I/O."""
 
 import re
 from collections.abc import Iterable
 
 import msgspec
 
+from engine.telemetry.log_names import name_patterns
+
 __all__ = ["WrittenFile", "choose_log", "is_json", "looks_like_log"]
 
-BY_SUPERVISOR, STDERR = 0, 2
+BY_SUPERVISOR, STDERR, OTHER_FILE = 0, 2, 3
 _CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 """Control bytes that do not occur in text. 0x1b is allowed because it starts colour codes."""
 _SENTENCE = re.compile(rb"\s*\{|.*[A-Za-z]{2}.*\s.*\S")
@@ -16,6 +18,9 @@ _LEVEL = re.compile(
     rb"\b(debug|info|notice|note|warn|warning|error|fatal|critical|severe)\b", re.IGNORECASE
 )
 _ERROR = re.compile(r"err(or)?s?([._-]|$)", re.IGNORECASE)
+_REQUEST = re.compile(rb'"[A-Z]+ \S+(?: HTTP/[\d.]+)?" \d{3}\b')
+_LOG_NAME = re.compile(r"[a-z].*[._-](?:log|out)\b", re.IGNORECASE)
+_OTHER_RECORDS = re.compile(r"(?<![a-z])(?:access|slow|audit|gc)(?![a-z])", re.IGNORECASE)
 
 
 class WrittenFile(msgspec.Struct, frozen=True):
@@ -53,6 +58,27 @@ def choose_log(files: Iterable[WrittenFile]) -> WrittenFile | None:
     though it may be empty for weeks.
     """
     return min(filter(_is_log, files), key=_rank, default=None)
+
+
+def choose_logs(files: Iterable[WrittenFile]) -> list[WrittenFile]:
+    """Return the most useful log, and then all others that may contain errors.
+
+    Of files whose names differ only by a date, one stands for all, because its reader follows them.
+    """
+    found: dict[tuple[object, ...], WrittenFile] = {}
+    for file in sorted(filter(_is_log, files), key=_rank):
+        if not found or _may_have_errors(file):
+            found.setdefault(tuple(name_patterns(file.path)), file)
+    return list(found.values())
+
+
+def _may_have_errors(file: WrittenFile) -> bool:
+    name, lines = file.path.rpartition("/")[2], file.end.splitlines()[-20:]
+    if file.descriptor <= STDERR or _ERROR.search(name):
+        return True
+    if _OTHER_RECORDS.search(name) or (lines and all(map(_REQUEST.search, lines))):
+        return False
+    return bool(_LOG_NAME.search(name) or _LEVEL.search(file.end))
 
 
 def _is_log(file: WrittenFile) -> bool:

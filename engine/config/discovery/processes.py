@@ -12,15 +12,22 @@ from pathlib import Path
 import msgspec
 
 from engine.config.discovery.capabilities import binding_of
-from engine.config.discovery.log_selection import WrittenFile, choose_log, is_json
+from engine.config.discovery.closed_logs import closed_logs
+from engine.config.discovery.log_selection import OTHER_FILE, WrittenFile, choose_logs, is_json
 from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, outgoing, read
+from engine.core.io.service_files import read_end
 from engine.core.procfs.read import read_tcp_lines
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.discovered import DiscoveredService, StartupSettings
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredLog,
+    DiscoveredService,
+    StartupSettings,
+)
 from engine.remediation.orchestrators.health_checks import is_proxy
 from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
+from engine.telemetry.log_names import name_patterns
 
 __all__ = [
     "Connections",
@@ -36,6 +43,8 @@ MAX_PROCESSES = 256
 """Maximum number of processes inspected per service. More workers add no information."""
 MAX_FILES = 4_096
 """Maximum number of file descriptors inspected per process."""
+MAX_LOGS = 256
+"""Maximum number of log files per service. A proxy may have one for each site."""
 END_BYTES = 65_536
 """Number of bytes read from the end of a log. A single line can be this long."""
 _LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
@@ -45,8 +54,9 @@ CONTAINERS = {"docker", "compose"}
 def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredService:
     """Return ``service`` with the ports, log file and configuration found in its local processes."""
     if not service.pid:
-        return service
-    family = _process_tree(service.pid, proc)
+        has_files = service.resource.get("type") in ("systemd", "pm2")
+        return _with_log(service, (), proc) if has_files else service
+    family = [pid for main in service.pids for pid in _process_tree(main, proc)]
     listening = _listening(service.pid, family, proc)
     found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
     if service.resource.get("type") in CONTAINERS:
@@ -92,13 +102,30 @@ def _proxy_settings(
 
 
 def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> DiscoveredService:
-    """Return ``service`` with the most useful log file that it or its supervisor writes."""
-    files = [WrittenFile(it, _read_tail(Path(it))) for it in (service.log, service.errors) if it]
+    """Return ``service`` with the log files that it or its supervisor writes."""
+    named = (service.log, service.errors, *(it.path for it in service.more_logs))
+    files = [WrittenFile(it, read_end(it, END_BYTES)) for it in named if it]
     files += _written_files(family, proc)
-    log = choose_log(it for it in files if os.access(it.path, os.R_OK))
-    if log is not None:
-        form = "json" if is_json(log.end) else "plain"
-        return msgspec.structs.replace(service, log=log.path, log_format=form, missing=())
+    known = {tuple(name_patterns(it.path)) for it in files}
+    for path in closed_logs(service):
+        if (variants := tuple(name_patterns(path))) not in known:
+            known.add(variants)
+            files.append(WrittenFile(path, read_end(path, END_BYTES), OTHER_FILE))
+    chosen = choose_logs(it for it in files if it.path.isprintable() and not _is_denied(it.path))
+    if chosen:
+        first, *others = (
+            DiscoveredLog(it.path, "json" if is_json(it.end) else "plain")
+            for it in chosen[:MAX_LOGS]
+        )
+        missing = (f"logs beyond the first {MAX_LOGS}",) if len(chosen) > MAX_LOGS else ()
+        return msgspec.structs.replace(
+            service,
+            log=first.path,
+            log_format=first.format,
+            more_logs=tuple(others),
+            missing=missing,
+        )
+    files = [it for it in files if _is_denied(it.path)]
     binding = binding_of(service.resource)
     if not files and isinstance(binding, OrchestratorBinding) and binding.keeps_log:
         return service
@@ -177,7 +204,7 @@ def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
             # In another mount namespace the same path may be a different file.
             with suppress(OSError):
                 if Path(path).is_file() and file.samefile(path):
-                    yield WrittenFile(path, _read_tail(Path(path)), max(number, 1))
+                    yield WrittenFile(path, read_end(path, END_BYTES), max(number, 1))
 
 
 def _descriptors(process: Path) -> list[int]:
@@ -196,14 +223,13 @@ def _is_appended(process: Path, number: int) -> bool:
     return how == os.O_WRONLY or (how == os.O_RDWR and bool(flags & os.O_APPEND))
 
 
-def _read_tail(log: Path) -> bytes:
-    """Return the last ``END_BYTES`` of a file, or empty bytes if it cannot be read."""
+def _is_denied(path: str) -> bool:
+    """Check whether this user may not read a file. A log that does not exist yet may appear later."""
     try:
-        with log.open("rb") as file:
-            file.seek(max(0, log.stat().st_size - END_BYTES))
-            return file.read(END_BYTES)
-    except OSError:
-        return b""
+        Path(path).stat()
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError)
+    return not os.access(path, os.R_OK)
 
 
 def _socket_inodes(family: Iterable[int], proc: Path = PROC) -> set[int]:

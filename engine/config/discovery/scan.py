@@ -209,14 +209,22 @@ async def _discover_metrics(
 
 
 def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
-    """Sort the services by location and name, and add the location to names that collide."""
-    ordered = sorted(found, key=lambda it: (it.place, it.name))
+    """Sort the services by location and name, and add the location to names that collide.
+
+    What any user can start never changes the name of one of the machine's own services.
+    """
+
+    def is_personal(it: DiscoveredService) -> bool:
+        return it.resource.get("type") in ("pm2", "process") or "owner" in it.resource
+
+    ordered = sorted(found, key=lambda it: (is_personal(it), it.place, it.name, str(it.resource)))
     count = Counter(internal_name(it.name) for it in ordered)
+    own_count = Counter(internal_name(it.name) for it in ordered if not is_personal(it))
     taken: set[str] = set()
     services = []
     for service in ordered:
         name, place = one_line(service.name) or service.place, one_line(service.place)
-        if count[internal_name(name)] > 1:
+        if (count if is_personal(service) else own_count)[internal_name(name)] > 1:
             name = f"{name} ({service.place})"
         number = 2
         while internal_name(name) in taken:

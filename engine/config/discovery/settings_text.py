@@ -277,11 +277,16 @@ def _service(
         yield f"health = {toml(service.health)}"
     if service.host:
         yield f"host = {toml(service.host)}"
-    if service.log:
-        is_plain = service.log_format == "plain"
-        log = service.log if is_plain else {"path": service.log, "format": service.log_format}
-        yield f"log = {toml(log)}"
-    is_monitored_only = service.job or service.resource.get("type") == "kubernetes"
+    logs = [
+        toml(it.path if it.format == "plain" else msgspec.structs.asdict(it)) for it in service.logs
+    ]
+    if len(logs) > 1:
+        yield from ("log = [", *(f"    {it}," for it in logs), "]")
+    elif logs:
+        yield f"log = {logs[0]}"
+    if service.resource.get("type") == "process":
+        yield 'may = { "*" = "observe" }   # no service manager owns it, so it is only monitored'
+    is_monitored_only = service.job or service.resource.get("type") in ("kubernetes", "process")
     if supported_actions(service.resource) or (is_monitored_only and service.resource):
         names = standard_names("settings")["service", "resource"]
         resource = {

@@ -12,7 +12,7 @@ __all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
 
 NON_IDENTITY_FIELDS = ("dial", "most_replicas")
 """Fields that can change without making the binding refer to a different service."""
-_LEGACY_DEFAULTS = {"kind": "Deployment"}
+_LEGACY_DEFAULTS = {"kind": "Deployment", "owner": ""}
 """Fields that were added in a later release, with the value that was implied before."""
 
 
@@ -45,6 +45,8 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     """Whether the reported processes may be on another machine."""
     uses_host_packages: ClassVar[bool] = True
     """Whether a package upgrade on this host may stop or restart the service."""
+    is_monitored_only: ClassVar[bool] = False
+    """Whether the actuator refuses every built-in action on the service."""
 
     @property
     def folder(self) -> str:

@@ -161,6 +161,30 @@ class ExposedAddress(msgspec.Struct, frozen=True):
     """The Host header to send if ``url`` has no host name."""
 
 
+class SocketUse(msgspec.Struct, frozen=True, kw_only=True):
+    """How some processes use sockets."""
+
+    ports: tuple[int, ...] = ()
+    """The TCP ports on which they listen."""
+    paths: tuple[str, ...] = ()
+    """The Unix sockets on which they listen for other programs."""
+    has_control_socket: bool = False
+    """Whether they listen on a Unix socket that is private."""
+    calls_store: bool = False
+
+    @property
+    def is_service(self) -> bool:
+        """Whether the processes behave like a service."""
+        return bool(self.ports or self.paths or self.calls_store)
+
+
+class DiscoveredLog(msgspec.Struct, frozen=True):
+    """A log file of a service."""
+
+    path: str
+    format: str = "plain"
+
+
 class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """A discovered service, as its orchestrator describes it."""
 
@@ -214,6 +238,20 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """The paths of the TLS certificates that its settings name."""
     undoable: tuple[str, ...] = ()
     """The parts whose changes can be undone, for display, such as ``release link /srv/shop/current``."""
+    more_pids: tuple[int, ...] = ()
+    """Further main processes, such as the other instances of a PM2 cluster."""
+    more_logs: tuple[DiscoveredLog, ...] = ()
+    """The log files besides ``log``."""
+
+    @property
+    def pids(self) -> tuple[int, ...]:
+        """All main processes on this machine."""
+        return (self.pid, *self.more_pids) if self.pid else ()
+
+    @property
+    def logs(self) -> tuple[DiscoveredLog, ...]:
+        """All log files, the most useful first."""
+        return (DiscoveredLog(self.log, self.log_format), *self.more_logs) if self.log else ()
 
     def address_of(self, port: int) -> str:
         """Return ``host:port`` for one of the service's ports, as it is written in a URL."""

@@ -9,6 +9,7 @@ __all__ = ["MaxReplicas", "check_name"]
 
 MaxReplicas = Annotated[int, msgspec.Meta(ge=0, le=1_000)]
 """The maximum number of replicas under overload. 0 disables scaling."""
+USER_NAME = re.compile(r"\w[\w.$-]{0,63}")
 
 
 def check_name(name: str, value: str, pattern: re.Pattern[str], example: str) -> None:

@@ -68,3 +68,5 @@ class ObservedState(msgspec.Struct, frozen=True):
     """A text that changes whenever the service's containers or their settings may have changed."""
     each_replica: tuple[ReplicaStatus, ...] = ()
     """The state of each replica, if the orchestrator does not replace failing ones."""
+    processes: tuple[int, ...] = ()
+    """All main processes of a service that runs without containers, if it can have several."""

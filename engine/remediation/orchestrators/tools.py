@@ -7,6 +7,7 @@ stopped.
 
 import asyncio
 import os
+import re
 import resource
 import signal
 import subprocess
@@ -19,6 +20,7 @@ import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.priority import normal_priority_hook
+from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.user_commands import end_group, ended_within
 
@@ -30,6 +32,7 @@ PLAIN_OUTPUT_ENV = {
     "DOCKER_CLI_HINTS": "false",
 }
 """Environment variables that make the tools' output parseable."""
+_OTHER_USERS_SYSTEMD = re.compile(r"systemctl --user --machine=(\S+)@\.host")
 
 
 class ActionRefusedError(Exception):
@@ -75,7 +78,7 @@ async def run(
         else:
             # Have the kernel limit a query's output. A command that makes a change prints little
             # and must not be interrupted.
-            with suppress(ProcessLookupError):
+            with suppress(ProcessLookupError, PermissionError):
                 resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (MAX_BYTES, MAX_BYTES))
         try:
             in_time = await ended_within(process.pid, within_s)
@@ -113,6 +116,11 @@ def environment() -> dict[str, str]:
 
 
 def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subprocess.Popen[bytes]":
+    variables, account = environment(), None
+    if other := _OTHER_USERS_SYSTEMD.fullmatch(" ".join(argv[:3])):
+        # With --machine, each poll would open a login session, and root would parse the user's data.
+        argv, account = (*argv[:2], *argv[3:]), account_of(other[1])
+        variables = {"XDG_RUNTIME_DIR": f"/run/user/{account.pw_uid}", **PLAIN_OUTPUT_ENV}
     try:
         return subprocess.Popen(
             argv,
@@ -120,7 +128,10 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
             stdout=output,
             stderr=errors,
             cwd="/",
-            env=environment(),
+            env=variables,
+            user=account.pw_uid if account else None,
+            group=account.pw_gid if account else None,
+            extra_groups=() if account and os.geteuid() == 0 else None,
             start_new_session=True,
             # systemctl runs every second and starts no service itself, so it gets the cheaper vfork.
             preexec_fn=None if argv[0] == "systemctl" else normal_priority_hook(),

@@ -172,6 +172,10 @@ class ServiceStateReader:
         """Check whether ``service`` has a resource on this machine."""
         return service in self._bindings
 
+    def is_monitored_only(self, service: str) -> bool:
+        """Check whether ``service`` is a process that no manager owns."""
+        return self.manages(service) and self._bindings[service].is_monitored_only
+
     def speaks(self, service: str) -> str:
         """Return the replica with the most informative log, or an empty string if any will do."""
         return self._speaks.get(service, "")
@@ -235,7 +239,7 @@ class ServiceStateReader:
             return None
         self._say(service, "")
         self._speaks[service] = seen.speaks
-        self._containers[service] = seen.containers
+        self._containers[service] = seen.containers or tuple(("", it) for it in seen.processes)
         self._revisions[service] = seen.revision
         self._holds[service] = seen.hold
         if seen.alive and seen.pid:

@@ -35,7 +35,7 @@ class Definition(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_unit(service: HostService, paths: WatchedPaths, directories: Sequence[str]) -> Definition:
     """Read a unit's files from ``directories``, where an edit shows before systemd reloads."""
-    home = os.path.expanduser("~")  # noqa: PTH111 - Path.home raises for a user without a home.
+    home = os.path.expanduser(f"~{service.owner}")  # noqa: PTH111 - Path.home raises for a user without a home.
     if service.is_user_unit:
         directories = unit_files.user_directories(home)
     candidates = (

@@ -5,11 +5,16 @@ import shlex
 
 from engine.core.types import Action, RestartService
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.names import check_name
+from engine.remediation.orchestrators.names import USER_NAME, check_name
 
 __all__ = ["Systemd"]
 
 _UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
+
+
+def systemctl_of(owner: str) -> tuple[str, ...]:
+    """Return the ``systemctl`` command for the user units of ``owner``, or of the current user."""
+    return ("systemctl", "--user", *([f"--machine={owner}@.host"] if owner else []))
 
 
 class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="systemd"):
@@ -21,10 +26,16 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
     """Whether it is a user unit, which is managed with ``systemctl --user``."""
     release_link: str = ""
     """The symlink to the live release's directory. A rollback points it to a sibling directory."""
+    owner: str = ""
+    """The user whose user unit it is, if root monitors another user's unit."""
 
     def __post_init__(self) -> None:
         """Validate the unit name and the symlink path."""
         check_name("unit", self.unit, _UNIT, "orders.service")
+        if self.owner:
+            check_name("owner", self.owner, USER_NAME, "deploy")
+            if not self.user:
+                raise ValueError("owner applies only to a user unit; add user = true")
         if self.release_link and (
             not self.release_link.startswith("/") or self.release_link.endswith("/")
         ):
@@ -34,11 +45,11 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
     @property
     def systemctl(self) -> tuple[str, ...]:
         """The ``systemctl`` command for the system's or the user's systemd."""
-        return ("systemctl", "--user") if self.user else ("systemctl",)
+        return systemctl_of(self.owner) if self.user else ("systemctl",)
 
     @property
     def read_with(self) -> tuple[str, ...]:
-        """The key that groups units into one status query: one for system units, one for user units."""
+        """The key that groups units into one status query: one for system units, one for each user."""
         return self.systemctl
 
     @property

@@ -1,100 +1,89 @@
-"""Conversion of ``systemctl show`` output to the services that users have added. No I/O."""
+"""Conversion of ``systemctl show`` output to services and omissions. No I/O."""
 
-import re
-from collections.abc import Iterator
+from collections.abc import Callable
 
-import msgspec
+from engine.remediation.orchestrators.discovered import DiscoveredService, one_line
+from engine.remediation.orchestrators.systemd import selection
+from engine.remediation.orchestrators.systemd.selection import Unit, UnitFacts
+from engine.remediation.orchestrators.systemd.state import units_in
+from engine.topology.model import Omission
 
-from engine.remediation.orchestrators.discovered import DATASTORE_PROGRAMS, DiscoveredService
-
-__all__ = ["PROPERTIES", "services"]
+__all__ = ["PROPERTIES", "select_units", "services"]
 
 PROPERTIES = (
     "Id", "LoadState", "ActiveState", "SubState", "Result", "Type", "MainPID", "FragmentPath",
-    "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy",
+    "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy", "SourcePath", "ControlGroup",
+    "Description", "DefaultDependencies", "Before", "BusName", "Delegate", "Restart", "PIDFile",
 )  # fmt: skip
 """The properties to query. The command line is left out because it may contain passwords."""
-_PACKAGE_UNIT_DIRS = ("/lib/", "/usr/lib/", "/run/")
-_WEB = {
-    "nginx", "apache", "httpd", "caddy", "haproxy", "traefik", "varnish", "envoy", "tomcat", "php-fpm",
-    "php", "squid", "lighttpd", "jetty", "grafana-server",
-}  # fmt: skip
-_DATA = {name for names in DATASTORE_PROGRAMS.values() for name in names}
-_INFRASTRUCTURE_UNITS = re.compile(
-    r"(?:snap|cloud-|google-|amazon-|walinuxagent|systemd-|dbus|getty|ssh|cron|docker|containerd"
-    r"|supervisor|kubelet|k3s|incident-commander)[\w.@-]*\.service"
-)
 
 
 def services(printed: str, *, of_user: bool = False) -> tuple[DiscoveredService, ...]:
-    """Return the services in the output of ``systemctl show --property=… '*.service'``."""
-    found = (_service(unit) for unit in _units(printed) if _is_user_added(unit))
-    return tuple(_as_user_unit(it) for it in found) if of_user else tuple(found)
+    """Return the services that the output of ``systemctl show '*.service'`` shows by itself."""
+
+    def facts_of(unit: Unit) -> UnitFacts:
+        return UnitFacts(pids=main_pid_of(unit), is_user_unit=of_user)
+
+    return select_units(printed, facts_of)[0]
 
 
-def _as_user_unit(service: DiscoveredService) -> DiscoveredService:
-    resource = {**service.resource, "user": True}
-    return msgspec.structs.replace(service, place="systemd --user", resource=resource)
+def main_pid_of(unit: Unit) -> tuple[int, ...]:
+    """Return a unit's ``MainPID``, if it has one."""
+    pid = unit.get("MainPID", "")
+    return (int(pid),) if pid.isdecimal() and int(pid) else ()
 
 
-def _units(printed: str) -> Iterator[dict[str, str]]:
-    for block in re.split(r"\n\s*\n", printed.strip()):
-        yield dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
+def select_units(
+    printed: str, facts_of: Callable[[Unit], UnitFacts], owner: str = ""
+) -> tuple[tuple[DiscoveredService, ...], tuple[Omission, ...]]:
+    """Return the services and the noteworthy omissions among the units of one systemd.
+
+    ``owner`` is the user whose systemd it is, if that is another user.
+    """
+    found, omissions = list[DiscoveredService](), list[Omission]()
+    for unit in units_in(printed):
+        if not unit.get("Id"):
+            continue
+        facts = facts_of(unit)
+        is_loaded = unit.get("LoadState") == "loaded" and unit.get("FragmentPath")
+        reason = (
+            selection.reason_to_omit(unit, facts) if is_loaded else "It has no valid unit file."
+        )
+        if not reason:
+            found.append(_service(unit, facts, owner))
+        elif selection.is_noteworthy(unit, facts):
+            subject = f"{unit['Id']} of {owner}" if owner else unit["Id"]
+            omissions.append(Omission(one_line(subject), reason))
+    return tuple(found), tuple(sorted(omissions, key=lambda it: it.subject))
 
 
-def _is_user_added(unit: dict[str, str]) -> bool:
-    name, path = unit.get("Id", ""), unit.get("FragmentPath", "")
-    if unit.get("LoadState") != "loaded" or not path or _INFRASTRUCTURE_UNITS.fullmatch(name):
-        return False
-    if unit.get("Type") == "oneshot":
-        # A one-shot unit that only sets up the machine is not a job to monitor.
-        return _is_timed(unit) and not path.startswith(_PACKAGE_UNIT_DIRS)
-    if _is_disabled(unit) or _is_one_connection(unit):
-        return False
-    if not path.startswith(_PACKAGE_UNIT_DIRS):
-        return True
-    # A web server or a database comes from a package but was still installed on purpose.
-    stem = name.removesuffix(".service").partition("@")[0]
-    words = set(re.split(r"[^a-z]+", stem))
-    return stem in _WEB or bool(words & (_WEB | _DATA))
-
-
-def _is_one_connection(unit: dict[str, str]) -> bool:
-    """Check for the instance that a socket with ``Accept=yes`` starts, and numbers, for one client."""
-    numbered = re.fullmatch(r"([^@]+)@\d+(?:-.+)?\.service", unit["Id"])
-    return numbered is not None and f"{numbered[1]}.socket" in unit.get("TriggeredBy", "").split()
-
-
-def _is_timed(unit: dict[str, str]) -> bool:
-    return ".timer" in unit.get("TriggeredBy", "")
-
-
-def _is_disabled(unit: dict[str, str]) -> bool:
-    is_off = unit.get("UnitFileState") in {"disabled", "masked"}
-    return is_off and unit.get("ActiveState") == "inactive"
-
-
-def _service(unit: dict[str, str]) -> DiscoveredService:
-    name, pid = unit["Id"], unit.get("MainPID", "")
+def _service(unit: Unit, facts: UnitFacts, owner: str) -> DiscoveredService:
+    name, is_job = unit["Id"], selection.is_job(unit, facts)
     wanted = " ".join(unit.get(it, "") for it in ("Requires", "Wants", "BindsTo")).split()
+    resource: dict[str, str | int] = {"type": "systemd", "unit": name}
+    if facts.is_user_unit:
+        resource |= {"user": True, "owner": owner} if owner else {"user": True}
     return DiscoveredService(
-        name=name.removesuffix(".service"),
-        place="systemd",
-        resource={"type": "systemd", "unit": name},
-        state=_state(unit),
-        job=unit.get("Type") == "oneshot",
-        pid=int(pid) if pid.isdigit() else 0,
+        name=name.removesuffix(".service").removesuffix("@-"),
+        place=f"systemd {owner or '--user'}" if facts.is_user_unit else "systemd",
+        resource=resource,
+        state=_state(unit, is_job=is_job),
+        job=is_job,
+        pid=next(iter(facts.pids), 0),
+        more_pids=facts.pids[1:],
         program=name.removesuffix(".service"),
         after=tuple(it.removesuffix(".service") for it in wanted if it.endswith(".service")),
     )
 
 
-def _state(unit: dict[str, str]) -> str:
+def _state(unit: Unit, *, is_job: bool) -> str:
     match unit.get("ActiveState"):
         case "active" | "reloading":
             return ""
-        case "inactive" if unit.get("Type") == "oneshot":
+        case "inactive" if is_job:
             return "completed"
+        case "inactive" if ".socket" in unit.get("TriggeredBy", ""):
+            return "idle"
         case "inactive":
             return "stopped"
         case "failed":

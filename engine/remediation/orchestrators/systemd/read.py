@@ -6,10 +6,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.core.procfs.read import ticks_per_second
 from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.accounts import account_of, may_report
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.release_links import live_release
 from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.remediation.orchestrators.systemd.cgroups import main_processes, processes_in
 from engine.remediation.orchestrators.systemd.state import (
     DEACTIVATED_MESSAGE_ID,
     EXITED_MESSAGE_ID,
@@ -62,6 +65,7 @@ class UnitReader:
         for (service, binding), properties in zip(bindings.items(), shown, strict=True):
             try:
                 seen = state_from_systemd(binding.unit, properties, booted_ms, down)
+                seen = _with_processes(binding, properties, seen, booted_ms)
                 found[service] = await self._complete(binding, seen)
             except StateUnavailableError as error:
                 found[service] = error
@@ -107,6 +111,25 @@ class UnitReader:
         return by_itself
 
 
+def _with_processes(
+    binding: Systemd, shown: Mapping[str, str], seen: ObservedState, booted_ms: int
+) -> ObservedState:
+    """Take the processes of a unit without a ``MainPID`` from its control group."""
+    uid = account_of(binding.owner).pw_uid if binding.owner else 0
+    if seen.pid or not seen.alive:
+        return replace(seen, pid=0) if uid and not may_report(uid, seen.pid) else seen
+    if shown.get("SubState") == "exited" and "/init.d/" in shown.get("SourcePath", ""):
+        # systemd reports a SysV unit as active even after its daemon has crashed.
+        return replace(seen, alive=False, exit="no process is left")
+    members = processes_in(shown.get("ControlGroup", ""))
+    mains = [it for it in main_processes(members) if may_report(uid, it.pid)]
+    if not mains:
+        return seen
+    started_ms = seen.started_ms or booted_ms + mains[0].start_ticks * 1_000 // ticks_per_second()
+    pids = tuple(it.pid for it in mains)
+    return replace(seen, pid=pids[0], processes=pids, started_ms=started_ms)
+
+
 async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, str]]) -> set[str]:
     """Return the stopped or failed socket and path units that should start idle services on demand.
 
@@ -124,10 +147,12 @@ async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, 
 
 async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
     """Return a unit's newest journal entries that match the given message IDs or ``FIELD=value`` filters."""
-    whose = "--user-unit" if binding.user else "--unit"
+    unit = [f"{'--user-unit' if binding.user else '--unit'}={binding.unit}"]
+    if binding.owner:
+        unit = [f"USER_UNIT={binding.unit}", f"_UID={account_of(binding.owner).pw_uid}"]
     fields = (it if "=" in it else f"MESSAGE_ID={it}" for it in wanted)
     options = ("--quiet", "--no-pager", "--output=json", f"--lines={lines}")
     try:
-        return await tools.tool_stdout(("journalctl", *options, f"{whose}={binding.unit}", *fields))
+        return await tools.tool_stdout(("journalctl", *options, *unit, *fields))
     except StateUnavailableError:
         return ""  # Not every user may read the journal.

@@ -25,6 +25,8 @@ PROPERTIES = (
     "TriggeredBy",
     "StopWhenUnneeded",
     "UnitFileState",
+    "ControlGroup",
+    "SourcePath",
 )
 EXITED_MESSAGE_ID = "98e322203f7a4ed290d09fe03c09fe15"
 """The journal's language-independent message ID for an unsuccessful exit of the main process."""
@@ -184,6 +186,8 @@ def _was_stopped(shown: Mapping[str, str]) -> bool:
     """
     if not shown.get("InvocationID"):
         return True
+    if shown.get("Type") == "forking" and not _number(shown, "ExecMainStartTimestampMonotonic"):
+        return True  # Without a main process, only the journal shows who ended the unit.
     left = _number(shown, "ActiveExitTimestampMonotonic")
     return 0 < left <= _number(shown, "ExecMainExitTimestampMonotonic")
 

@@ -1,0 +1,1 @@
+"""Applications that a PM2 daemon manages."""

@@ -1,0 +1,45 @@
+"""The binding of a service to a PM2 application. No I/O."""
+
+import shlex
+from typing import ClassVar
+
+from engine.core.types import Action, RestartService
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.names import USER_NAME, check_name
+
+
+class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2"):
+    """An application of a PM2 daemon on this machine, with all its instances."""
+
+    keeps_log: ClassVar[bool] = False
+
+    app: str
+    """The name that ``pm2 list`` shows."""
+    user: str
+    """The user who runs the daemon."""
+    home: str
+    """The daemon's ``PM2_HOME``, such as ``/home/deploy/.pm2``."""
+
+    def __post_init__(self) -> None:
+        """Validate the names and the path."""
+        check_name("user", self.user, USER_NAME, "deploy")
+        if not self.app or not self.app.isprintable():
+            raise ValueError(f"app is {self.app!r}; use the name that pm2 list shows")
+        if not self.home.startswith("/") or not self.home.isprintable():
+            raise ValueError(f"home is {self.home!r}; use an absolute path")
+
+    @property
+    def read_with(self) -> tuple[str, ...]:
+        """The applications of one daemon are read in one request."""
+        return ("pm2", self.user, self.home)
+
+    def line_for(self, action: Action) -> str:
+        """Return the command that has the same effect as the request to the daemon."""
+        if isinstance(action, RestartService):
+            return pm2_line(self.user, self.home, "restart", self.app)
+        return "nothing: PM2 does not support rollbacks"
+
+
+def pm2_line(user: str, home: str, *words: str) -> str:
+    """Return the ``pm2`` command that an operator would type for a user's daemon."""
+    return shlex.join(("sudo", "-iu", user, f"PM2_HOME={home}", "pm2", *words))

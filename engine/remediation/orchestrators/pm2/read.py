@@ -1,0 +1,62 @@
+"""Reading of the state of PM2 applications, with one request for each daemon."""
+
+import os
+from collections.abc import Mapping, Sequence
+
+from engine.core.io.service_files import read_end
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.pm2.binding import Pm2, pm2_line
+from engine.remediation.orchestrators.pm2.client import DaemonDownError, list_applications
+from engine.remediation.orchestrators.pm2.state import (
+    RestartCount,
+    application_state,
+    count_restarts,
+)
+
+LOG_TAIL_BYTES = 16_384
+
+
+def source(_binding: Pm2) -> tuple["ApplicationReader", Sequence[str]]:
+    """Return the reader and an empty watch command, so the daemon is polled every second."""
+    return ApplicationReader(), ()
+
+
+class ApplicationReader:
+    """Reads the state of the monitored applications of one daemon."""
+
+    def __init__(self) -> None:
+        self._counts: dict[int | str, RestartCount] = {}
+        self._has_responded = False
+
+    async def look(
+        self, bindings: Mapping[str, Pm2]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
+        """Return the current state of each service in ``bindings``, which share one daemon.
+
+        Raises:
+            StateUnavailableError: The daemon runs but does not respond.
+        """
+        user, home = next((it.user, it.home) for it in bindings.values())
+        try:
+            applications = await list_applications(user, home)
+        except DaemonDownError:
+            # Only an orderly shutdown removes the socket.
+            is_stopped = self._has_responded and not os.path.lexists(f"{home}/rpc.sock")
+            down = ObservedState(False, exit="PM2 is not running", on_purpose=is_stopped)
+            return dict.fromkeys(bindings, down)
+        self._has_responded = True
+        self._counts = {
+            it.pm_id: count_restarts(self._counts.get(it.pm_id), it.env)
+            for instances in applications.values()
+            for it in instances
+        }
+        log = read_end(f"{home}/pm2.log", LOG_TAIL_BYTES).decode(errors="replace")
+        found: dict[str, ObservedState | StateUnavailableError] = {}
+        for service, binding in bindings.items():
+            if instances := applications.get(binding.app):
+                restarts = [self._counts[it.pm_id].automatic for it in instances]
+                found[service] = application_state(instances, restarts, log)
+            else:
+                why = f"PM2 has no application {binding.app!r}"
+                found[service] = StateUnavailableError(why, pm2_line(user, home, "list"))
+        return found

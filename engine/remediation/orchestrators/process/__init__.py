@@ -1,0 +1,1 @@
+"""Processes that no service manager owns. They are monitored, and never changed."""

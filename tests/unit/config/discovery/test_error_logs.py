@@ -1,0 +1,68 @@
+"""All error logs of a service are found, and root reads them safely for the agents."""
+
+import asyncio
+import os
+
+import pytest
+
+from engine.config.discovery.closed_logs import pool_logs
+from engine.config.discovery.log_selection import WrittenFile, choose_logs
+from engine.core.clock import SystemClock
+from engine.core.io.service_files import read_end
+from engine.telemetry.logs import Tail
+from engine.telemetry.relayed_files import RelayedFile, file_relay
+
+
+def test_every_error_log_is_chosen_once_and_no_access_log_or_data_file():
+    wanted = ["/l/error.log", "/l/shop.log", "/l/app.2026-12-28.log"]
+    files = [
+        WrittenFile(it, b"", 5)
+        for it in (*wanted, "/l/app.2026-12-27.log", "/l/access.log", "/d/0003.log")
+    ]
+    files.append(WrittenFile("/l/visits.log", b'::1 - - [x] "GET /error HTTP/1.1" 200 3\n', 6))
+    assert [it.path for it in choose_logs(files)] == wanted
+
+
+def test_the_log_of_each_php_pool_is_found(tmp_path):
+    (tmp_path / "fpm.conf").write_text(f"error_log = syslog\ninclude={tmp_path}/*.conf")
+    (tmp_path / "a.conf").write_text(
+        '[shop]\n;error_log=/no\nphp_admin_value[error_log] = "/l/$pool.log"'
+    )
+    assert list(pool_logs(tmp_path / "fpm.conf")) == ["/l/shop.log"]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root has rights to lend")
+def test_root_follows_a_users_links_only_to_that_users_files(tmp_path):
+    (home := tmp_path / "home").mkdir()
+    for file in (tmp_path / "private", tmp_path / "linked", home / "own"):
+        file.write_text("text")
+    for name, target in {"file": "../private", "directory": tmp_path, "current": "own"}.items():
+        (home / name).symlink_to(target)
+    for path in (home, *home.iterdir()):
+        os.lchown(path, 1234, 1234)
+    (home / "hard").hardlink_to(tmp_path / "linked")
+    os.mkfifo(home / "pipe")
+    names = ("file", "directory/private", "hard", "pipe", "current", "own")
+    assert [it for it in names if read_end(home / it, 9)] == ["current", "own"]
+
+
+async def test_a_denied_log_is_relayed_and_followed_into_the_next_day(tmp_path):
+    def deny(_path):
+        raise PermissionError
+
+    async def eventually(condition):
+        async with asyncio.timeout(30):
+            while True:
+                if found := condition():
+                    return found
+                await asyncio.sleep(0.01)
+
+    path = tmp_path / "app.2026-12-28.log"
+    log = RelayedFile(Tail(path, deny), SystemClock(), file_relay(str(path), ()))
+    async with asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(log.run())
+        log.poll()
+        await eventually(lambda: "no such file" in log.trouble)
+        (tmp_path / "app.2026-12-29.log").write_bytes(b"\1ERROR no status line\n")
+        assert await eventually(log.poll) == [b" ERROR no status line"]
+        task.cancel()
