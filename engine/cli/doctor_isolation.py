@@ -16,6 +16,7 @@ from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.remediation.resources.bindings import on_this_machine
 from engine.server.isolation.accounts import LOG_GROUPS, WEB, user_name
 from engine.telemetry.log_rotation import current_file
 
@@ -41,6 +42,8 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
 def _logs_hidden_from_agents(paths: DataPaths) -> Iterator[DoctorFinding]:
     """Report the logs that the engine reads, and so shows as healthy sources, but the agents cannot."""
     settings, engine = settings_of(paths), pwd.getpwuid(paths.engine.stat().st_uid)
+    if settings and on_this_machine(settings.resources):
+        return  # The actuator reads such logs for the agents.
     groups = os.getgrouplist(engine.pw_name, engine.pw_gid)
     groups += [it.gr_gid for it in grp.getgrall() if it.gr_name in LOG_GROUPS]
     agent = pwd.getpwnam(user_name(paths, WEB))  # With these groups, any other user stands for one.

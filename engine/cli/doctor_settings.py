@@ -215,7 +215,12 @@ def _log(service: str, path: Path) -> DoctorFinding:
         )
     except OSError as error:
         detail = f"{path}: {error.strerror}"
-        return DoctorFinding(f"log of {service}", DoctorStatus.MISSING, detail, f"chmod a+r {path}")
+        fix = (
+            f"sudo {COMMAND} connect --install"
+            if isinstance(error, PermissionError)
+            else f"ls -ld {path}"
+        )
+        return DoctorFinding(f"log of {service}", DoctorStatus.MISSING, detail, fix)
 
 
 def _check_runbooks_and_repository(settings: EngineSettings, file: Path) -> Iterator[DoctorFinding]:

@@ -26,6 +26,7 @@ from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.services import internal_name
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -33,6 +34,7 @@ from engine.remediation.orchestrators.discovered import (
 )
 from engine.remediation.orchestrators.docker.find import docker_host
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.systemd.logs import recent_journal_line
 from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from engine.remediation.resources.validation import read_resources
@@ -66,7 +68,7 @@ async def inspect_machine(
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
     """
-    tools = ("systemd", "supervisord", *(() if await docker_host() else ("docker",)))
+    tools = ("systemd", "supervisord", "pm2", *(() if await docker_host() else ("docker",)))
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
     states = await _states(found)
@@ -122,7 +124,7 @@ def _target(
     return ServiceTarget(
         name=service.name,
         kind=service_kind(service.program),
-        pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
+        pids=tuple(pid for _, pid in containers) or tuple(it for it in service.pids if it > 1),
         containers=tuple(container for container, _ in containers),
         calls=tuple(calls),
         is_job=service.job,
@@ -178,8 +180,8 @@ def _log_command(service: DiscoveredService) -> str:
     table = {key: str(value) for key, value in service.resource.items()}
     match table:
         case {"type": "systemd", "unit": unit}:
-            option = "--user-unit" if service.resource.get("user") else "--unit"
-            return shlex.join(("journalctl", f"{option}={unit}", "--lines=50"))
+            uid = account_of(table["owner"]).pw_uid if "owner" in table else None
+            return recent_journal_line(unit, 50, user="user" in table, uid=uid)
         case {"type": "compose", "project": project, "service": name}:
             return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
         case {"type": "docker", "container": container}:

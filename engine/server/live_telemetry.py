@@ -177,7 +177,9 @@ class LiveTelemetrySources:
         )
         self._latency_ms = manifest.objective.latency_ms if manifest is not None else 0
         is_beside = paths.apart is None and bool(on_this_machine(settings.resources))
-        sources = LogSources(settings, clock, paths.log_socket if is_beside else None)
+        sources = LogSources(
+            settings, clock, paths.log_socket if is_beside else None, is_sandboxed=paths.is_isolated
+        )
         self._log_commands = sources.commands
         self._logs = FollowedLogs(sources.logs, self.register)
 

@@ -10,12 +10,13 @@ import structlog
 from msgspec.structs import replace
 
 from engine.core.interfaces import ActionKey, ExecutorReport
-from engine.core.types import MAX_TEXT, GuardedAction, OutcomeKind
+from engine.core.types import MAX_TEXT, GuardedAction, OutcomeKind, RunCommand
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.orchestrators import user_commands
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.process.binding import MONITORED_ONLY
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.executor_store import (
     ExecutorStore,
@@ -57,6 +58,8 @@ class GuardedExecutor:
             return _not_done("this action is not available on this machine")
         if self._store.mark(key) is not None:
             return await self.observe(key, action)
+        if self._reader.is_monitored_only(action.service) and not isinstance(action, RunCommand):
+            return _not_done(MONITORED_ONLY)
         if self._reader.manages(action.service) and (
             hold := self._reader.current_hold(action.service)
         ):
