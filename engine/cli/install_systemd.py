@@ -34,6 +34,7 @@ from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
+from engine.remediation.resources.bindings import on_this_machine
 from engine.server.agent_replacement import MAIN
 from engine.server.data_dir.ownership import reclaim_ownership, require_no_linked_data
 from engine.server.isolation.accounts import remove_process_users, user_name
@@ -222,6 +223,8 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     settings, _, _ = read_settings(config)
     # Rotation replaces log files, so the engine needs access to their directories.
     logs = [Path(log.path).parent for log in settings.log if log.path]
+    if on_this_machine(settings.resources):
+        logs = []  # The actuator relays them. A mount would follow a link that a user has placed.
     needed = [Path(sys.prefix), Path(sys.base_prefix), MAIN.parent, *logs]
     groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
     prepare = (

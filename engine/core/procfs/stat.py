@@ -29,6 +29,8 @@ class ProcessStat(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     start_ticks: int
     """The start time, counted from boot."""
     resident_pages: int
+    is_foreground: bool = False
+    """Whether the process is in the foreground of a terminal."""
 
     @property
     def has_exited(self) -> bool:
@@ -66,6 +68,7 @@ def parse_process_stat(content: bytes) -> ProcessStat | None:
             children_cpu_ticks=int(fields[13]) + int(fields[14]),
             threads=int(fields[17]),
             start_ticks=int(fields[19]),
+            is_foreground=fields[2] == fields[5],
             resident_pages=int(fields[21]),
         )
     except ValueError:
