@@ -148,6 +148,8 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Program and arguments, without a shell: ``["kubectl", "logs", "-f", "deploy/orders"]``."""
     level: str = ""
     """A regular expression whose group captures the log level, for logs in an unusual format."""
+    optional: bool = False
+    """Whether the file may be missing, because the service creates it with its first error."""
 
     def __post_init__(self) -> None:
         """Require exactly one log source and a valid level pattern."""
