@@ -127,7 +127,9 @@ class LogSources:
         if relay := self._share(name, RELAY_COMMAND):
             tail = relayed = RelayedFile(tail, self._clock, relay, is_sandboxed=self._is_sandboxed)
             self.commands.append(relayed)
-        self.logs.append(FollowedLog(log.path, log.service, log.format, tail, level, writers))
+        self.logs.append(
+            FollowedLog(log.path, log.service, log.format, tail, level, writers, log.optional)
+        )
 
     def _follow_named(self, log: LogFile) -> None:
         if log.unit:

@@ -8,6 +8,7 @@ import msgspec
 from engine.checks.traffic.streams import is_successful_request
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
+from engine.telemetry.logs import read_problem
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.source_register import SourceRegister, SourceTracker
 from engine.telemetry.unparsed_lines import LEVEL_HINT, WRONG_LEVEL_HINT, UnparsedLineTracker
@@ -46,6 +47,8 @@ class FollowedLog(msgspec.Struct, frozen=True):
     """The user's regular expression for the level, if any."""
     writers: tuple[str, ...] = ()
     """The services that write to a shared log. Empty if only ``service`` writes to it."""
+    is_optional: bool = False
+    """Whether a missing file only means that nothing was logged yet."""
 
 
 class _LogFollower:
@@ -115,7 +118,10 @@ class FollowedLogs:
             lost, followed.lost = log.lines.lost - followed.lost, log.lines.lost
             if lost > 0:
                 source.drop(now_ms, lost, "lines are too long, or are written too fast to be read")
-            if log.lines.trouble:
+            is_unwritten = log.is_optional and log.lines.trouble == read_problem(
+                FileNotFoundError()
+            )
+            if log.lines.trouble and not is_unwritten:
                 source.fail(log.lines.trouble)
             else:
                 source.answers()

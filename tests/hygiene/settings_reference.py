@@ -59,7 +59,7 @@ In the settings file, a `[[service]]` table also takes these keys:
 | --- | --- | --- | --- |
 | `health` | string | not set | The URL of the service's health check, or `tcp://host:port`. |
 | `host` | string | not set | The host name to send with the health check. |
-| `log` | string or table | not set | The path of a plain-text log, or a table with the keys of `[[log]]`. |
+| `log` | string, table or list | not set | The path of a plain-text log, a table with the keys of `[[log]]`, or a list of these. |
 | `resource` | table | not set | The resource that runs the service, with the keys of `[resources.NAME]`. |
 | `parameter` | list of tables | not set | The runtime parameters, with the keys of `[[resources.NAME.parameter]]`. They need `resource`. |
 | `calls` | list of strings or table | not set | The services that this service calls. A table maps each name to its `known_by` value. |""",

@@ -112,9 +112,12 @@ def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> 
             known.add(variants)
             files.append(WrittenFile(path, read_end(path, END_BYTES), OTHER_FILE))
     chosen = choose_logs(it for it in files if it.path.isprintable() and not _is_denied(it.path))
+    chosen.sort(key=lambda it: not os.path.lexists(it.path))
     if chosen:
         first, *others = (
-            DiscoveredLog(it.path, "json" if is_json(it.end) else "plain")
+            DiscoveredLog(
+                it.path, "json" if is_json(it.end) else "plain", not os.path.lexists(it.path)
+            )
             for it in chosen[:MAX_LOGS]
         )
         missing = (f"logs beyond the first {MAX_LOGS}",) if len(chosen) > MAX_LOGS else ()

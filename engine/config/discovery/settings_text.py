@@ -18,6 +18,7 @@ from engine.core.types import Policy
 from engine.remediation.orchestrators.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
+    DiscoveredLog,
     DiscoveredService,
     kind_of,
     service_kind,
@@ -277,9 +278,7 @@ def _service(
         yield f"health = {toml(service.health)}"
     if service.host:
         yield f"host = {toml(service.host)}"
-    logs = [
-        toml(it.path if it.format == "plain" else msgspec.structs.asdict(it)) for it in service.logs
-    ]
+    logs = list(map(_log_value, service.logs))
     if len(logs) > 1:
         yield from ("log = [", *(f"    {it}," for it in logs), "]")
     elif logs:
@@ -297,6 +296,11 @@ def _service(
     callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
     if callees:
         yield f"calls = {toml(callees)}"
+
+
+def _log_value(log: DiscoveredLog) -> str:
+    table = {key: it for key, it in msgspec.structs.asdict(log).items() if it}
+    return toml(log.path if log == DiscoveredLog(log.path) else table)
 
 
 def with_alias(text: str, service: str, alias: str) -> str | None:

@@ -183,6 +183,8 @@ class DiscoveredLog(msgspec.Struct, frozen=True):
 
     path: str
     format: str = "plain"
+    optional: bool = False
+    """Whether the file does not exist yet."""
 
 
 class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):

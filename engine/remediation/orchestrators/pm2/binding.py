@@ -18,7 +18,7 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
     user: str
     """The user who runs the daemon."""
     home: str
-    """The daemon's ``PM2_HOME``, such as ``/home/deploy/.pm2``."""
+    """The daemon's ``PM2_HOME``, usually ``.pm2`` in that user's home directory."""
 
     def __post_init__(self) -> None:
         """Validate the names and the path."""

@@ -1,7 +1,7 @@
 """Discovery of the applications of each PM2 daemon on this machine."""
 
 import os
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from engine.changes.host.unit_files import parse_unit
+from engine.changes.read.host.processes import parent_of
 from engine.checks.host.read import proc
 from engine.core.io.service_files import read_end
 from engine.core.lifecycle import OrchestratorPhase
@@ -74,6 +75,7 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
     except StateUnavailableError as error:
         return DiscoveryResult("pm2", False, one_line(str(error)), one_line(error.mend))
     modules = [name for name, it in applications.items() if it[0].env.pmx_module]
+    ports = cluster_ports(applications)
     services = tuple(
         DiscoveredService(
             name=name,
@@ -82,6 +84,7 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
             state=state or _state(instances),
             pid=next(iter(pids := application_state(instances).processes), 0),
             more_pids=pids[1:],
+            ports=ports.get(name, ()),
             job=instances[0].env.runs_once and bool(instances[0].env.cron_restart),
             more_logs=tuple(map(DiscoveredLog, dict.fromkeys(_logs(instances, uid)))),
         )
@@ -91,6 +94,27 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
     omissions = tuple(Omission(one_line(it), "It is a module of PM2 itself.") for it in modules)
     summary = f"{pluralize(len(services), 'application')} of {user}"
     return DiscoveryResult("pm2", True, summary, services=services, omissions=omissions)
+
+
+def cluster_ports(applications: Mapping[str, Sequence[Pm2Instance]]) -> dict[str, tuple[int, ...]]:
+    """Return the ports of the applications in cluster mode, on which the daemon listens for them.
+
+    A port belongs to the application whose ``PORT`` names it, or else to the only one without a port.
+    """
+    clusters = {
+        name: it
+        for name, instances in applications.items()
+        for it in instances
+        if it.env.exec_mode == "cluster_mode" and it.is_running and it.pid
+    }
+    ports = HostSockets().use_of({parent_of(it.pid or 0) for it in clusters.values()}).ports
+    found = {
+        name: tuple(port for port in ports if str(port) == str(it.env.port))
+        for name, it in clusters.items()
+    }
+    if len(unknown := [name for name, it in found.items() if not it]) == 1:
+        found[unknown[0]] = tuple(it for it in ports if (it,) not in found.values())
+    return found
 
 
 def _saved_applications(home: str) -> dict[str, list[Pm2Instance]]:

@@ -36,6 +36,8 @@ class Pm2Environment(msgspec.Struct, frozen=True):
     autorestart: bool | str | int | None = True
     cron_restart: str | int | bool | None = None
     pmx_module: bool | str | None = False
+    exec_mode: str = ""
+    port: object = msgspec.field(name="PORT", default=None)
     pm_err_log_path: str = ""
     pm_out_log_path: str = ""
 

@@ -14,6 +14,7 @@ import msgspec
 from engine.changes.host.servers import is_general_program, server_of
 from engine.changes.read.host.processes import Process, parent_of, read_process
 from engine.checks.host.read import proc
+from engine.core.procfs.read import read_process_stat
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -175,10 +176,9 @@ def _reason_to_omit(lineage: Sequence[Process], use: SocketUse, port: int, now_m
 def _has_prompt(pid: int) -> bool:
     """Check whether a process is in the foreground of a terminal and reads single keys, as a REPL does."""
     terminal = proc.link(f"/proc/{pid}/fd/0")
-    fields = proc.read(f"/proc/{pid}/stat").rpartition(")")[2].split()
-    is_foreground = fields[2:3] == fields[5:6]
+    stat = read_process_stat(pid)
     with suppress(OSError, termios.error):
-        if is_foreground and re.fullmatch(r"/dev/pts/\d+", terminal):
+        if stat and stat.is_foreground and re.fullmatch(r"/dev/pts/\d+", terminal):
             descriptor = os.open(terminal, os.O_RDONLY | os.O_NOCTTY | os.O_NONBLOCK)
             try:
                 return not termios.tcgetattr(descriptor)[3] & termios.ICANON

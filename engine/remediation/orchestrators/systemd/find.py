@@ -30,10 +30,10 @@ _SHOW = ("show", "--all", f"--property={','.join(inventory.PROPERTIES)}", "*.ser
 
 
 def questions(
-    where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: for the system's systemd, this user's and, for root, all users'."""
-    facts_of = partial(_facts, HostSockets(), "pm2" in where.tools)
+    facts_of = partial(_facts, HostSockets(), "pm2" in _where.tools)
     found: list[Awaitable[DiscoveryResult]] = [_units(partial(facts_of, None))]
     if _has_systemd(tools.environment()["XDG_RUNTIME_DIR"]):
         found.append(_user_units("", partial(facts_of, os.geteuid())))

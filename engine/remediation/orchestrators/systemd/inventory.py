@@ -42,7 +42,8 @@ def select_units(
     """
     found, omissions = list[DiscoveredService](), list[Omission]()
     for unit in units_in(printed):
-        if not unit.get("Id"):
+        is_absent = (unit.get("LoadState"), unit.get("ActiveState")) == ("not-found", "inactive")
+        if is_absent or not unit.get("Id"):
             continue
         facts = facts_of(unit)
         is_loaded = unit.get("LoadState") == "loaded" and unit.get("FragmentPath")

@@ -7,8 +7,12 @@ import pytest
 
 from engine.config.discovery.closed_logs import pool_logs
 from engine.config.discovery.log_selection import WrittenFile, choose_logs
+from engine.config.discovery.settings_text import services_text
+from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.io.service_files import read_end
+from engine.remediation.orchestrators.discovered import DiscoveredLog, DiscoveredService
+from engine.server.log_sources import LogSources
 from engine.telemetry.logs import Tail
 from engine.telemetry.relayed_files import RelayedFile, file_relay
 
@@ -66,3 +70,15 @@ async def test_a_denied_log_is_relayed_and_followed_into_the_next_day(tmp_path):
         (tmp_path / "app.2026-12-29.log").write_bytes(b"\1ERROR no status line\n")
         assert await eventually(log.poll) == [b" ERROR no status line"]
         task.cancel()
+
+
+def test_the_written_settings_lead_to_every_file_and_the_journal(tmp_path):
+    unit, pool = {"type": "systemd", "unit": "php"}, DiscoveredLog("/l/pool", optional=True)
+    service = DiscoveredService(name="php", place="", resource=unit, log="/l/a", more_logs=(pool,))
+    (file := tmp_path / "fleet.toml").write_text(services_text([service], []))
+    logs = LogSources(read_settings(file)[0], SystemClock()).logs
+    assert {it.name: it.is_optional for it in logs} == {
+        "/l/a": False,
+        "/l/pool": True,
+        "of php.service": False,
+    }

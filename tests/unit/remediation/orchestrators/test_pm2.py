@@ -84,7 +84,7 @@ def pm2(tmp_path_factory):
     def run(*words):
         subprocess.run(["pm2", *words], cwd=home, env=variables, check=True, capture_output=True)
 
-    (home / "web.js").write_text("setInterval(() => {}, 1000)")
+    (home / "web.js").write_text("require('net').createServer().listen(0, '127.0.0.1')")
     (home / "bad.js").write_text("process.exit(3)")
     apps = [
         {"name": "web", "script": "web.js", "instances": 2},
@@ -126,6 +126,8 @@ async def test_the_life_of_applications_under_a_real_daemon(pm2):
     await change(bindings["web"], restart, context)
     assert set((await state("web")).processes).isdisjoint(web.processes)
     run("reload", "web")
+    found = await find_applications(USER, str(home))
+    assert [it.name for it in found.services if it.ports] == ["web"]
     assert (await state("web")).restarts == 0
     run("stop", "web")
     await state("web", lambda it: it.on_purpose)
