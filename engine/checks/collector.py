@@ -44,6 +44,7 @@ class ServiceTarget(msgspec.Struct, frozen=True, kw_only=True):
     is_job: bool = False
     configured_name: str = ""
     """The service's name in the settings, if ``name`` is the orchestrator's spelling of it."""
+    is_monitored_only: bool = False
 
 
 class ServiceFiles(msgspec.Struct, frozen=True, kw_only=True):

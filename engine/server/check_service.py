@@ -119,6 +119,9 @@ def service_targets(
                 health_url=settings.health.get(spec.name, ""),
                 calls=tuple(calls.get(spec.name, ())),
                 is_job=spec.job,
+                is_monitored_only=getattr(
+                    settings.resources.get(spec.name), "is_monitored_only", False
+                ),
             )
         )
     return tuple(targets)

@@ -25,6 +25,7 @@ from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.clock import SystemClock
+from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -32,6 +33,7 @@ from engine.remediation.orchestrators.discovered import (
 )
 from engine.remediation.orchestrators.docker.find import docker_host
 from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.systemd.logs import recent_journal_line
 from engine.telemetry.log_redaction import redact_example
 
 SERVER_PROGRAMS = frozenset(
@@ -62,7 +64,7 @@ async def inspect_machine(
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
     """
-    tools = ("systemd", "supervisord", *(() if await docker_host() else ("docker",)))
+    tools = ("systemd", "supervisord", "pm2", *(() if await docker_host() else ("docker",)))
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
     states = await read_states(found)
@@ -139,8 +141,8 @@ def _log_command(service: DiscoveredService) -> str:
     table = {key: str(value) for key, value in service.resource.items()}
     match table:
         case {"type": "systemd", "unit": unit}:
-            option = "--user-unit" if service.resource.get("user") else "--unit"
-            return shlex.join(("journalctl", f"{option}={unit}", "--lines=50"))
+            uid = account_of(table["owner"]).pw_uid if "owner" in table else None
+            return recent_journal_line(unit, 50, user="user" in table, uid=uid)
         case {"type": "compose", "project": project, "service": name}:
             return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
         case {"type": "docker", "container": container}:

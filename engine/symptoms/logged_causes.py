@@ -158,6 +158,8 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
 def is_unmanaged(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether no configured orchestrator reports on ``service``, so it cannot be restarted."""
+    if any(service in it for it in window.checks.monitored_only.values()):
+        return True
     return not window.cadence.status_ms and window.status(service) is None
 
 

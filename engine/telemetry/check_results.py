@@ -113,6 +113,8 @@ class CheckResults:
         self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
         self.sites = dict[str, Site]()
         """The sites on the maps of all machines, by name."""
+        self.monitored_only: dict[str, set[str]] = {}
+        """By node, the services that no manager can restart."""
         self.muted: frozenset[Digest] = frozenset()
         """The muted findings that belong to no open incident."""
         self.space_freed_ms = 0
@@ -133,6 +135,9 @@ class CheckResults:
         if report.system_map is not None:
             self.sites = {name: it for name, it in self.sites.items() if it.node != node}
             self.sites |= {it.name: it for it in report.system_map.sites}
+            self.monitored_only[node] = {
+                it.name for it in report.system_map.services if it.is_monitored_only
+            }
         before = self._findings.get(node, {})
         current: dict[Digest, TrackedFinding] = {}
         for finding in report.findings[:MAX_FINDINGS]:

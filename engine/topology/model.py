@@ -54,6 +54,8 @@ class Service(MapPart, frozen=True):
     listeners: tuple[Listener, ...] = ()
     """While the service is down, these are the listeners that it had last."""
     node: str = ""
+    is_monitored_only: bool = False
+    """Whether no manager owns its process, so that nothing can restart it."""
 
 
 class Route(MapPart, frozen=True):

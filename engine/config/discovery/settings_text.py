@@ -18,6 +18,7 @@ from engine.core.types import Policy
 from engine.remediation.orchestrators.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
+    DiscoveredLog,
     DiscoveredService,
     kind_of,
     service_kind,
@@ -277,11 +278,14 @@ def _service(
         yield f"health = {toml(service.health)}"
     if service.host:
         yield f"host = {toml(service.host)}"
-    if service.log:
-        is_plain = service.log_format == "plain"
-        log = service.log if is_plain else {"path": service.log, "format": service.log_format}
-        yield f"log = {toml(log)}"
-    is_monitored_only = service.job or service.resource.get("type") == "kubernetes"
+    logs = list(map(_log_value, service.logs))
+    if len(logs) > 1:
+        yield from ("log = [", *(f"    {it}," for it in logs), "]")
+    elif logs:
+        yield f"log = {logs[0]}"
+    if service.resource.get("type") == "process":
+        yield 'may = { "*" = "observe" }   # no service manager owns it, so it is only monitored'
+    is_monitored_only = service.job or service.resource.get("type") in ("kubernetes", "process")
     if supported_actions(service.resource) or (is_monitored_only and service.resource):
         names = standard_names("settings")["service", "resource"]
         resource = {
@@ -292,6 +296,11 @@ def _service(
     callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
     if callees:
         yield f"calls = {toml(callees)}"
+
+
+def _log_value(log: DiscoveredLog) -> str:
+    table = {key: it for key, it in msgspec.structs.asdict(log).items() if it}
+    return toml(log.path if log == DiscoveredLog(log.path) else table)
 
 
 def with_alias(text: str, service: str, alias: str) -> str | None:

@@ -56,10 +56,11 @@ def table_lines(services: Sequence[DiscoveredService], metrics: Metrics) -> Iter
 
 
 def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
-    can = supported_actions(service.resource)
+    can = () if service.job else supported_actions(service.resource)
+    is_process = service.resource.get("type") == "process"
     is_counted = service.name in metrics.services
     seen = {
-        "status": bool(can) or (service.job and bool(service.resource)),
+        "status": bool(can) or is_process or (service.job and bool(service.resource)),
         "port": service.health.startswith("tcp://"),
         "health endpoint": service.health.startswith("http"),
         "health check": service.has_health_check,
@@ -70,7 +71,7 @@ def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
     is_checked = service.health or service.has_health_check
     if not (is_checked or service.job) and not kind_of(service.program)[1]:
         missing.append("health endpoint")
-    if not can and not service.job:
+    if not (can or service.job or is_process):
         missing.append("status, restart")
     return (
         service.name,

@@ -45,9 +45,10 @@ def service_target(
     return ServiceTarget(
         name=service.name,
         kind=service_kind(service.program),
-        pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
+        pids=tuple(pid for _, pid in containers) or tuple(it for it in service.pids if it > 1),
         containers=tuple(container for container, _ in containers),
         calls=tuple(calls),
+        is_monitored_only=service.resource.get("type") == "process",
         is_job=service.job,
         configured_name=internal_name(service.name),
     )

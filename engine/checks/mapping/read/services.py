@@ -87,7 +87,14 @@ class ServiceReader:
         running = [it for it in target.pids if network_of(it)]
         listeners = sorted(current.sockets[target.name].listeners, key=lambda it: it.address)
         instances = tuple(Instance(it, containers.get(it, "")[:12]) for it in running)
-        service = Service(target.name, target.kind, target.is_job, instances, tuple(listeners))
+        service = Service(
+            target.name,
+            target.kind,
+            target.is_job,
+            instances,
+            tuple(listeners),
+            is_monitored_only=target.is_monitored_only,
+        )
         if not running:
             return ServiceReading(service=service)
         pid = running[0]
