@@ -32,7 +32,7 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
         if proxy is not None and not _is_unhealthy(window, it.service, now_ms):
             found.setdefault(proxy, it)
             continue
-        if it.is_site_outage and services_behind(it, window) == {it.service}:
+        if it.is_site_outage and services_behind(it, window) <= {it.service}:
             if it.recorded.value not in GATEWAY_STATUSES:  # The proxy serves the site by itself.
                 found.setdefault(it.service, it)
             continue

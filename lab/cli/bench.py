@@ -260,8 +260,8 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
         case "access-logs" | "year" as subject:
             from lab.bench import access_logs, year
 
-            bench = {"access-logs": access_logs.bench, "year": year.bench}[subject]
-            return [lambda: bench(args.repeat or STARTS, sitting)]
+            measure = {"access-logs": access_logs.bench, "year": year.bench}[subject]
+            return [lambda: measure(args.repeat or STARTS, sitting)]
         case "map":
             from lab.bench import site_map
 

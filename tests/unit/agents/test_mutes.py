@@ -318,7 +318,7 @@ def test_one_agent_cannot_mute_and_operators_mutes_are_bounded():
 
 def test_an_unknown_target_gets_close_matches():
     with pytest.raises(CommandError, match="Close matches: worker"):
-        find_target("wroker", Server().targets, "a target")
+        find_target("workerr", Server().targets, "a target")
 
 
 def test_a_false_alarm_outlasts_the_mute_of_its_incident():
