@@ -43,7 +43,11 @@ from engine.consensus.cluster.operator_requests import (
 from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import EpochStartProof
 from engine.consensus.epoch_proof import next_committee
-from engine.consensus.ledger.epoch_file import read_unverified_epoch_proofs, write_epoch_proofs
+from engine.consensus.ledger.epoch_file import (
+    read_unverified_epoch_proofs,
+    read_verified_epoch_proofs,
+    write_epoch_proofs,
+)
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import StateEvent
 from engine.core.clock import Clock
@@ -153,8 +157,15 @@ class AgentReplacementManager:
         )
         self._began: list[EpochStartProof] = []
         self._committee = Committee(replay.council.constitutions[0], verifier)
-        for began in read_unverified_epoch_proofs(paths.charters):
-            self._note_beginning(began)
+        try:
+            self._began += read_verified_epoch_proofs(
+                paths.charters, self._committee.genesis, verifier
+            )
+        except Malformed:
+            for began in read_unverified_epoch_proofs(paths.charters):  # Keep the valid ones.
+                self._note_beginning(began)
+        if self._began:
+            self._committee = Committee(self._began[-1].charter, verifier)
         self._tasks: set[asyncio.Task[None]] = set()
         self.ready: Callable[[AgentId], bool] = lambda _: False
         """Returns whether an agent reports itself as healthy."""

@@ -27,6 +27,7 @@ from engine.core.types import (
     Policy,
     RemediationPlan,
     RemovedWorkload,
+    WorkloadLink,
 )
 
 _RANK = {duty: place for place, duty in enumerate(OperatorRole)}
@@ -90,16 +91,25 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """The workloads that were discovered since the last fleet change. Requires format 4.4 or later."""
     removed_workloads: tuple[RemovedWorkload, ...] = ()
     """The services whose workloads were deleted since then. Requires format 4.4 or later."""
+    workload_links: tuple[WorkloadLink, ...] = ()
+    """The calls and moved ports that were found since then. Requires format 5.1 or later."""
 
     @property
     def workloads(self) -> WorkloadAmendments:
         """The workloads that were added and removed since the last fleet change."""
-        return WorkloadAmendments(self.added_workloads, self.removed_workloads)
+        return WorkloadAmendments(self.added_workloads, self.removed_workloads, self.workload_links)
+
+    def with_workloads(self, workloads: WorkloadAmendments) -> "Amendments":
+        """Return these amendments with another net result of the actuator's reports."""
+        added, removed, links = workloads
+        return msgspec.structs.replace(
+            self, added_workloads=added, removed_workloads=removed, workload_links=links
+        )
 
     def with_fleet(self, fleet: Manifest) -> "Amendments":
         """Return these amendments with a whole new manifest, which supersedes what was discovered."""
-        return msgspec.structs.replace(
-            self, fleet=fleet, joined=(), added_workloads=(), removed_workloads=()
+        return msgspec.structs.replace(self, fleet=fleet, joined=()).with_workloads(
+            WorkloadAmendments()
         )
 
     @property

@@ -33,7 +33,11 @@ from engine.consensus.cluster.next_epoch import (
     sighted_service_spec,
 )
 from engine.consensus.cluster.policy import decode_rules
-from engine.consensus.cluster.watched_workloads import MAX_REPORTS, objection_to_report
+from engine.consensus.cluster.watched_workloads import (
+    MAX_REPORTS,
+    is_about_host,
+    objection_to_report,
+)
 from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
 from engine.core.signing import Domain
@@ -47,6 +51,7 @@ from engine.core.types import (
     DeviceEnrolled,
     FleetEdited,
     FleetReplaced,
+    HostWorkload,
     InvitationAccepted,
     InvitationExpired,
     JoinTokenCreated,
@@ -327,6 +332,8 @@ class EpochChanges(PendingEpoch):
         return self._too_new if self._has_newer_fields(fleet_after(change, due)) else ""
 
     def _objection_to_workloads(self, change: WorkloadsChanged) -> str:
+        if is_about_host(change) and not self.catalogue.allows(HostWorkload):
+            return self._too_new
         if change in self.ordered:
             return "this report already waits for the next epoch"
         if sum(isinstance(it, WorkloadsChanged) for it in self.ordered) >= MAX_REPORTS:
@@ -335,6 +342,8 @@ class EpochChanges(PendingEpoch):
 
     def _has_newer_fields(self, fleet: Manifest) -> bool:
         """Check whether ``fleet`` has actions, watched namespaces or kinds that the ledger's format lacks."""
+        if fleet.has_host_workloads and not self.catalogue.allows(HostWorkload):
+            return True
         has_new_kind = any(it.kind == "datastore" for it in fleet.service)
         if (fleet.has_workloads or has_new_kind) and not self.catalogue.allows(WorkloadsChanged):
             return True
@@ -413,6 +422,8 @@ class EpochChanges(PendingEpoch):
         if len(due.posts) >= MAX_POSTS:
             return f"the limit of {MAX_POSTS} nodes is reached; remove one first"
         joined = fleet_after_join(change, self.ordered_so_far)
+        if joined.has_host_workloads and not self.catalogue.allows(HostWorkload):
+            return self._too_new
         if joined.has_workloads and not self.catalogue.allows(WorkloadsChanged):
             return self._too_new
         return self._objection_to_holder(change.name, change.public_key, change.claim)

@@ -9,21 +9,38 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig
+from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig, amendments_of
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed
-from engine.core.types import AddedWorkload, Digest, RemovedWorkload
+from engine.core.types import AddedWorkload, Digest, RemovedWorkload, WorkloadLink
 
-__all__ = ["StoredEpoch", "expand_epoch", "share_with_previous", "shorten_epoch"]
+__all__ = [
+    "VERIFIED_WORKLOAD_EPOCHS",
+    "StoredEpoch",
+    "differ_only_in_workloads",
+    "expand_epoch",
+    "share_with_previous",
+    "shorten_epoch",
+]
 
-_Workload = TypeVar("_Workload", AddedWorkload, RemovedWorkload)
+VERIFIED_WORKLOAD_EPOCHS = 32
+"""A plan stays valid across this many epochs that change only workloads."""
+_Workload = TypeVar("_Workload")
+
+
+class _ChainAndLinks(NamedTuple):
+    """The chain digest of an epoch whose calls or ports have changed too, with that difference."""
+
+    chain: Digest
+    dropped: tuple[int, ...] = ()
+    appended: tuple[WorkloadLink, ...] = ()
 
 
 class WorkloadEpoch(NamedTuple):
     """How an epoch's lists of added and removed workloads differ from those of the previous epoch."""
 
     after: int
-    chain: Digest
+    chain: Digest | _ChainAndLinks
     added_dropped: tuple[int, ...]
     """The positions of the entries that have left the list of added workloads."""
     added_appended: tuple[AddedWorkload, ...]
@@ -42,7 +59,9 @@ def shorten_epoch(config: EpochConfig, previous: Genesis | None) -> StoredEpoch:
     if not any((*old, *new)):
         return config  # Formats before 4.4 have no workloads, and their stored form is fixed.
     added, removed = _difference(old.added, new.added), _difference(old.removed, new.removed)
-    short = WorkloadEpoch(config.after, config.chain, *added, *removed)
+    links = _difference(old.links, new.links)
+    chain = _ChainAndLinks(config.chain, *links) if any(links) else config.chain
+    short = WorkloadEpoch(config.after, chain, *added, *removed)
     return short if expand_epoch(short, previous) == config else config
 
 
@@ -57,20 +76,34 @@ def expand_epoch(stored: StoredEpoch, previous: Genesis | None) -> EpochConfig:
     if not isinstance(previous, EpochConfig):
         raise Malformed("the first epoch's configuration is incomplete")
     old = previous.amendments
+    links = _ChainAndLinks(stored.chain) if isinstance(stored.chain, bytes) else stored.chain
     amendments = replace(
         old,
+        workload_links=_changed(old.workload_links, links.dropped, links.appended),
         added_workloads=_changed(old.added_workloads, stored.added_dropped, stored.added_appended),
         removed_workloads=_changed(
             old.removed_workloads, stored.removed_dropped, stored.removed_appended
         ),
     )
-    begins = AmendedEpochStart(stored.chain, amendments)
+    begins = AmendedEpochStart(links.chain, amendments)
     return replace(previous, epoch=previous.epoch + 1, after=stored.after, begins=begins)
 
 
 def share_with_previous(config: EpochConfig, previous: Genesis) -> EpochConfig:
     """Return an equal configuration that needs no memory for the workloads that ``previous`` has."""
     return expand_epoch(shorten_epoch(config, previous), previous)
+
+
+def differ_only_in_workloads(old: Genesis, new: Genesis) -> bool:
+    """Check whether two epochs have the same keys, policy, catalogue and admin's fleet."""
+    before, after = amendments_of(old), amendments_of(new)
+    fields = (it for it in Genesis.__struct_fields__ if it != "epoch")
+    return (
+        before.workloads != after.workloads
+        and before.with_workloads(after.workloads) == after
+        and all(getattr(old, it) == getattr(new, it) for it in fields)
+        and old.cluster == new.cluster
+    )
 
 
 def _difference(

@@ -14,6 +14,8 @@ __all__ = [
     "with_node_actions",
 ]
 
+MAX_DELETED = 128
+
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
     """Yield one line of text for each difference between two fleet manifests."""
@@ -42,8 +44,10 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
         )
     if before.objective != after.objective:
         yield "changed SLO"
-    if before.watch != after.watch:
-        names = ", ".join(it.namespace for it in after.watch) or "none"
+    if before.host_watch != after.host_watch:
+        yield "changed which services of this host are discovered"
+    if before.namespaces != after.namespaces:
+        names = ", ".join(it.namespace for it in after.namespaces) or "none"
         yield f"changed the watched namespaces or their settings; now watched: {names}"
 
 
@@ -62,19 +66,43 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
         it
         for it in before.service
         if it.workload.partition("/")[0] in (namespaces if it.may else automatic)
+        and (it.found or not it.is_on_host)
         and it.name not in names
         and it.workload not in listed
     )
     kept = {str(it.name) for it in more}
+    declared = {(it.caller, it.callee) for it in wanted.call}
+    old, new = before.host_watch, wanted.host_watch
+    keeps_learned = old is not None and new is not None and old.bound == new.bound
+    wanted = _with_host_history(wanted, before)
     calls = tuple(
         it
         for it in before.call
-        if kept & {it.caller, it.callee}
+        if (keeps_learned if it.learned else kept & {it.caller, it.callee})
         and {it.caller, it.callee} <= names | kept
-        and it not in wanted.call
+        and (it.caller, it.callee) not in declared
     )
     return msgspec.structs.replace(
         wanted, service=(*wanted.service, *more), call=(*wanted.call, *calls)
+    )
+
+
+def _with_host_history(wanted: Manifest, before: Manifest) -> Manifest:
+    """Return ``wanted`` with the moved ports, and with the workloads that the settings no longer list."""
+    old, new = before.host_watch, wanted.host_watch
+    if old is None or new is None:
+        return wanted
+    listed = {it.workload for it in wanted.service}
+    earlier = (it.workload for it in before.service if it.is_on_host and not it.found)
+    deleted = tuple(it for it in dict.fromkeys((*old.deleted, *earlier)) if it not in listed)
+    moved = {it.name: it.moved_port for it in before.service}
+    replace = msgspec.structs.replace
+    return replace(
+        wanted,
+        service=tuple(replace(it, moved_port=moved.get(it.name)) for it in wanted.service),
+        watch=tuple(
+            replace(it, deleted=deleted[-MAX_DELETED:]) if it is new else it for it in wanted.watch
+        ),
     )
 
 

@@ -25,6 +25,7 @@ from engine.core.installation import COMMAND
 from engine.core.lifecycle import ProcessLifecycle
 from engine.core.types import (
     Digest,
+    HostWorkload,
     InstanceId,
     Policy,
     RuntimeParameterKind,
@@ -47,6 +48,8 @@ _NAME_FIELDS = {
     "call": ("caller", "callee"),
 }
 """The fields that contain names, by manifest table."""
+HOST_NAMESPACE = "@host"
+"""The namespace of the workloads on the engine's machine. No Kubernetes namespace has this name."""
 EXTERNAL_CALLER = "customers"
 """Default name of the external caller."""
 
@@ -95,6 +98,15 @@ class ServiceSpec(ManifestSection, frozen=True):
     """The triggers and hashes of the service's ``[[action]]`` settings. They are set automatically."""
     workload: str = ""
     """The service's workload, such as ``shop/Deployment/orders``, if its namespace is watched. It is set automatically."""
+    found: HostWorkload | None = None
+    """How to monitor a discovered service that the settings do not list. It is set automatically."""
+    moved_port: Annotated[tuple[int, ...], msgspec.Meta(min_length=2, max_length=2)] | None = None
+    """The port in the health check's URL, and the port that is used instead. It is set automatically."""
+
+    @property
+    def is_on_host(self) -> bool:
+        """Whether ``[discovery]`` follows this service."""
+        return self.workload.startswith(f"{HOST_NAMESPACE}/") and not self.place
 
     def __hash__(self) -> int:
         """Return a hash that omits the unhashable dict field ``may``, so that manifests can be cache keys."""
@@ -120,6 +132,8 @@ class CallSpec(ManifestSection, frozen=True):
     """``http`` (requests and errors are counted) or ``tcp`` (connections and bytes)."""
     known_by: str = ""
     """How the call was discovered, if not configured: ``traces``, ``environment``, ``sockets`` or ``guess``."""
+    learned: bool = False
+    """Whether the running instance found the call. It is set automatically."""
 
 
 class Objective(ManifestSection, frozen=True):
@@ -153,7 +167,7 @@ class Permit(ManifestSection, frozen=True):
 
 
 class WatchedNamespace(ManifestSection, frozen=True):
-    """A Kubernetes namespace whose workloads join and leave the fleet without an operator's command."""
+    """A Kubernetes namespace, or the host, whose workloads join and leave the fleet without an operator's command."""
 
     namespace: Annotated[str, msgspec.Meta(max_length=63)]
     """The name of the namespace."""
@@ -161,6 +175,8 @@ class WatchedNamespace(ManifestSection, frozen=True):
     """A hash of the cluster and the selectors in the ``[[kubernetes]]`` settings."""
     follows_policy: bool = False
     """Whether the policy applies to a new workload. Otherwise it starts in observe mode."""
+    deleted: tuple[str, ...] = ()
+    """The workloads that an admin deleted from the settings. They do not join again."""
 
 
 class Manifest(ManifestSection, frozen=True):
@@ -195,6 +211,25 @@ class Manifest(ManifestSection, frozen=True):
         return bool(self.watch) or any(it.workload for it in self.service)
 
     @property
+    def namespaces(self) -> tuple[WatchedNamespace, ...]:
+        """The entries of ``watch`` for the ``[[kubernetes]]`` settings."""
+        return tuple(it for it in self.watch if it.namespace != HOST_NAMESPACE)
+
+    @property
+    def host_watch(self) -> WatchedNamespace | None:
+        """The entry of ``watch`` for the ``[discovery]`` settings, if there is one."""
+        return next((it for it in self.watch if it.namespace == HOST_NAMESPACE), None)
+
+    @property
+    def has_host_workloads(self) -> bool:
+        """Whether the manifest has a field of ``[discovery]``, which needs ledger format 5.1."""
+        return (
+            any(it.deleted or it.namespace == HOST_NAMESPACE for it in self.watch)
+            or any(it.found or it.moved_port for it in self.service)
+            or any(it.learned for it in self.call)
+        )
+
+    @property
     def promises(self) -> tuple[Objective, ...]:
         """All SLOs of the fleet, starting with the one in the ``objective`` field."""
         return (self.objective, *self.promise)
@@ -202,6 +237,8 @@ class Manifest(ManifestSection, frozen=True):
     @property
     def format(self) -> int:
         """The oldest format version that can represent this manifest."""
+        if self.has_host_workloads:
+            return 5
         if self.has_workloads:
             return 4
         if self.promise or self.permit or self.objective.service:

@@ -232,10 +232,7 @@ class PendingEpoch:
                 case NodeJoined():
                     due = due.with_fleet(fleet_after_join(it, due))
                 case WorkloadsChanged():
-                    added, removed = due.workloads.after(it)
-                    due = msgspec.structs.replace(
-                        due, added_workloads=added, removed_workloads=removed
-                    )
+                    due = due.with_workloads(due.workloads.after(it))
                 case _:
                     pass
         if due.catalogue == self.catalogue:

@@ -2,6 +2,7 @@
 
 An admin puts the watched namespaces, and the mode of their new workloads, in the fleet manifest.
 The actuator only reports what exists. A report has no effect outside those namespaces.
+The engine's machine is the namespace ``HOST_NAMESPACE``.
 """
 
 import re
@@ -12,9 +13,11 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import (
     EVERY_REPAIR,
+    HOST_NAMESPACE,
     KINDS,
     MAX_FLEET_BYTES,
     MAX_SERVICES,
+    CallSpec,
     Manifest,
     Name,
     ServiceSpec,
@@ -24,24 +27,30 @@ from engine.core.types import (
     MAX_ITEMS,
     MAX_TEXT,
     AddedWorkload,
+    LearnedCall,
+    MovedPort,
     Policy,
     RemovedWorkload,
+    WorkloadLink,
     WorkloadsChanged,
 )
 
 __all__ = [
     "MAX_REPORTS",
+    "MAX_REPORT_BYTES",
     "WorkloadAmendments",
     "describe_report",
     "describe_workloads",
+    "is_about_host",
     "objection_to_report",
     "with_workloads",
 ]
 
 MAX_REPORTS = 4
 """Maximum number of reports in one epoch. Together they have less than 64 KiB."""
+MAX_REPORT_BYTES = 15 << 10
 MAX_NAMED = 5
-_WORKLOAD = re.compile(r"[a-z0-9-]{1,63}/[A-Za-z]{1,32}/[a-z0-9.-]{1,253}")
+_WORKLOAD = re.compile(r"[a-z0-9-]{1,63}/[A-Za-z]{1,32}/[a-z0-9.-]{1,253}|@host/[a-z0-9_-]+/[!-~]+")
 _Workload = AddedWorkload | RemovedWorkload
 _HASH = re.compile(r"[0-9a-f]{8,32}")
 
@@ -51,6 +60,7 @@ class WorkloadAmendments(NamedTuple):
 
     added: tuple[AddedWorkload, ...] = ()
     removed: tuple[RemovedWorkload, ...] = ()
+    links: tuple[WorkloadLink, ...] = ()
 
     def after(self, report: WorkloadsChanged) -> "WorkloadAmendments":
         """Return the net result with one more report. A workload that returns gets its old entry back."""
@@ -65,7 +75,28 @@ class WorkloadAmendments(NamedTuple):
                 del removed[key]
             else:
                 added[key] = it
-        return WorkloadAmendments(tuple(added.values()), tuple(removed))
+        gone = {it.service for it in report.removed}
+        links = {_ends(it): it for it in (*self.links, *report.links) if gone.isdisjoint(_ends(it))}
+        return WorkloadAmendments(tuple(added.values()), tuple(removed), tuple(links.values()))
+
+
+def _ends(link: WorkloadLink) -> tuple[str, ...]:
+    return (link.service, link.callee) if isinstance(link, LearnedCall) else (link.service,)
+
+
+def is_about_host(report: WorkloadsChanged) -> bool:
+    """Check whether a report needs ledger format 5.1."""
+    return bool(report.links) or any(
+        it.found or it.workload.startswith(HOST_NAMESPACE) for it in report.added
+    )
+
+
+def _is_valid_link(link: WorkloadLink) -> bool:
+    if not all(map(_is_name, _ends(link))):
+        return False
+    if isinstance(link, MovedPort):
+        return all(0 < it < 1 << 16 for it in (link.configured, link.current))
+    return link.service != link.callee and link.known_by in ("environment", "sockets")
 
 
 def objection_to_report(report: WorkloadsChanged, so_far: WorkloadAmendments) -> str:
@@ -73,7 +104,7 @@ def objection_to_report(report: WorkloadsChanged, so_far: WorkloadAmendments) ->
 
     This includes the state machine's size limits, because replicas apply only this check.
     """
-    if not 1 <= max(len(report.added), len(report.removed)) <= MAX_ITEMS:
+    if not 1 <= max(len(report.added), len(report.removed), len(report.links)) <= MAX_ITEMS:
         return f"a report must add or remove 1 to {MAX_ITEMS} workloads"
     named: list[_Workload] = [*report.added, *report.removed]
     if not all(_is_name(it.service) and _HASH.fullmatch(it.bound) for it in named) or not all(
@@ -84,7 +115,14 @@ def objection_to_report(report: WorkloadsChanged, so_far: WorkloadAmendments) ->
         for it in report.added
     ):
         return "a workload has an invalid name, kind or hash"
-    if len(encode(tuple(so_far.after(report)))) > 2 * MAX_FLEET_BYTES:
+    found = (it.found for it in report.added if it.found)
+    texts = (text for it in found for text in (it.resource, it.health, it.log, it.replaces))
+    if any(len(it) > MAX_TEXT for it in texts) or not all(map(_is_valid_link, report.links)):
+        return "a workload has an invalid resource, call or port"
+    if is_about_host(report) and len(encode(report)) > MAX_REPORT_BYTES:
+        return f"a report can have at most {MAX_REPORT_BYTES} bytes"
+    added, removed, links = so_far.after(report)
+    if len(encode((added, removed, *links))) > 2 * MAX_FLEET_BYTES:
         return "too many workloads have changed since the last change of the fleet"
     return ""
 
@@ -101,13 +139,16 @@ def describe_workloads(old: WorkloadAmendments, new: WorkloadAmendments) -> list
     """Describe which workloads were reported between two epochs."""
     found = (set(new.added) - set(old.added)) | (set(old.removed) - set(new.removed))
     gone = (set(old.added) - set(new.added)) | (set(new.removed) - set(old.removed))
-    return [describe_report(found, gone)] if found or gone else []
+    return [describe_report(found, gone)] if found or gone or old.links != new.links else []
 
 
 def describe_report(found: Collection[_Workload], gone: Collection[_Workload]) -> str:
     """Name the workloads that were found and those that are gone."""
     parts = (("workloads found", found), ("workloads gone", gone))
-    return "; ".join(f"{title}: {_first_names(them)}" for title, them in parts if them)
+    return (
+        "; ".join(f"{title}: {_first_names(them)}" for title, them in parts if them)
+        or "calls or ports changed"
+    )
 
 
 def _first_names(workloads: Iterable[_Workload]) -> str:
@@ -125,24 +166,44 @@ def with_workloads(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
     watches = {(it.bound, it.namespace): it for it in fleet.watch}
     for it in changes.added:
         watch = watches.get((it.watch, it.workload.partition("/")[0]))
-        if watch is not None and it.service not in services and len(services) < MAX_SERVICES:
+        if watch is None or it.workload in watch.deleted:
+            continue
+        if it.service not in services and len(services) < MAX_SERVICES:
             services[it.service] = ServiceSpec(
                 *(it.service, it.kind, "1", it.stateful),
                 may={} if watch.follows_policy else {EVERY_REPAIR: Policy.OBSERVE},
                 bound=it.bound,
-                job=it.workload.split("/")[1] == "CronJob",
+                job=it.found.is_job if it.found else it.workload.split("/")[1] == "CronJob",
                 workload=it.workload,
+                found=it.found,
             )
     if not services:
         return fleet  # A fleet cannot be empty.
     calls = tuple(it for it in fleet.call if gone.isdisjoint((it.caller, it.callee)))
-    return msgspec.structs.replace(fleet, service=tuple(services.values()), call=calls)
+    fleet = msgspec.structs.replace(fleet, service=tuple(services.values()), call=calls)
+    return _with_links(fleet, changes.links) if fleet.host_watch else fleet
+
+
+def _with_links(fleet: Manifest, links: Iterable[WorkloadLink]) -> Manifest:
+    """Return ``fleet`` with the calls and moved ports of the services on the engine's machine."""
+    services = {str(it.name): it for it in fleet.service}
+    calls, known = list(fleet.call), {(it.caller, it.callee) for it in fleet.call}
+    for it in links:
+        if any(name not in services or services[name].place for name in _ends(it)):
+            continue
+        if isinstance(it, MovedPort):
+            moved = None if it.configured == it.current else (it.configured, it.current)
+            services[it.service] = msgspec.structs.replace(services[it.service], moved_port=moved)
+        elif (it.service, it.callee) not in known:
+            calls.append(CallSpec(it.service, it.callee, known_by=it.known_by, learned=True))
+    return msgspec.structs.replace(fleet, service=tuple(services.values()), call=tuple(calls))
 
 
 def _removable(fleet: Manifest, reported: Collection[RemovedWorkload]) -> set[str]:
     """Return the reported services that may leave. One that users or other services call stays.
 
-    Its absence is then the likely cause of their failures.
+    Its absence is then the likely cause of their failures. On the host, a service leaves even so:
+    its definition was deleted, and nothing would ever remove a call to it.
     """
     gone = {
         str(it.name)
@@ -150,7 +211,8 @@ def _removable(fleet: Manifest, reported: Collection[RemovedWorkload]) -> set[st
         if it.workload and not it.place and RemovedWorkload(it.name, it.bound) in reported
     }
     gone -= {it.service for it in fleet.promises}
-    while needed := gone.intersection(_callees(fleet, gone)):
+    on_host = {it.name for it in fleet.service if it.is_on_host}
+    while needed := gone.intersection(_callees(fleet, gone)) - on_host:
         gone -= needed
     return gone
 

@@ -11,7 +11,13 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.epoch_history import StoredEpoch, expand_epoch, shorten_epoch
+from engine.consensus.cluster.epoch_history import (
+    VERIFIED_WORKLOAD_EPOCHS,
+    StoredEpoch,
+    differ_only_in_workloads,
+    expand_epoch,
+    shorten_epoch,
+)
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected
@@ -119,20 +125,25 @@ def read_verified_epoch_proofs(
 ) -> Sequence[EpochStartProof]:
     """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
+    Of successive epochs that change only workloads, the newest ``VERIFIED_WORKLOAD_EPOCHS`` are
+    verified. The others have the keys and the policy of a verified epoch and authorize no new action.
+
     Raises:
         Malformed: The file or one of its proofs is invalid.
     """
-    committee = Committee(genesis, verifier)
-    found = []
-    for began in read_unverified_epoch_proofs(path):
+    found = list(read_unverified_epoch_proofs(path))
+    for at, began in enumerate(found):
+        previous = found[at - 1].charter if at else genesis
+        is_old = began.charter.epoch == at + 1 < len(found) - VERIFIED_WORKLOAD_EPOCHS
+        if is_old and differ_only_in_workloads(previous, began.charter):
+            continue
         try:
-            committee = next_committee(began, committee)
+            next_committee(began, Committee(previous, verifier))
         except FrameRejected as error:
             raise Malformed(
                 f"{path}: epoch {began.charter.epoch}: {error}. Remove the file, and the "
                 "engine will write it again."
             ) from None
-        found.append(began)
     return found
 
 

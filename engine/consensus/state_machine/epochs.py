@@ -5,6 +5,7 @@ replicas and verifiers use. The state machine follows that rule, clears the reco
 agents and switches to the new policy.
 """
 
+from bisect import bisect_left
 from collections.abc import Sequence
 
 import msgspec
@@ -17,6 +18,8 @@ from engine.consensus.cluster.epoch_changes import (
     describe_epoch_changes,
     effective_policy_of,
 )
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_history import differ_only_in_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
@@ -29,7 +32,7 @@ from engine.consensus.state_machine.closing import (
 )
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_changes import forget_change_reports
-from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus, record_key
 from engine.consensus.state_machine.vote_and_approval import AWAITING_DECISION
 from engine.core.types import (
     AgentId,
@@ -105,6 +108,9 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
     successors = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = describe_epoch_changes(charter, docket.genesis, docket.founding.rules)
     before, docket.law = docket.law, effective_policy_of(charter, docket.founding)
+    is_discovery = bool(before.fleet.host_watch) and differ_only_in_workloads(
+        docket.genesis, charter
+    )
     docket.constitutions.append(charter)
     docket.changes = docket.changes.following(charter)
     # The evidence was against the old key. The new key has not signed anything yet.
@@ -123,9 +129,12 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
             next_attempt(
                 docket, incident, "the configuration changed before the plan was certified"
             )
-        elif incident.status in AWAITING_DECISION and _plan_relevant_policy(
-            docket.law, incident
-        ) != _plan_relevant_policy(before, incident):
+        elif incident.status in AWAITING_DECISION and (
+            _targets(docket.manifest, incident) != _targets(before.fleet, incident)
+            if is_discovery
+            else _plan_relevant_policy(docket.law, incident)
+            != _plan_relevant_policy(before, incident)
+        ):
             # The plan's mode and lifetime were determined by a policy that no longer applies.
             next_attempt(docket, incident, "the policy for the plan has changed")
         elif incident.status is IncidentStatus.OBSERVED and _may_act_now(docket, incident):
@@ -137,6 +146,33 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
     for name in [name for name in docket.lives if docket.manifest.spec(name) is None]:
         del docket.lives[name]
     _escalate_removed_services(docket, before.fleet)
+    _forget_host_workloads(docket, before.fleet)
+
+
+def _targets(fleet: Manifest, incident: IncidentLifecycleState) -> dict[str, str]:
+    """Return the hash of the resource of each service on which the incident's plans act."""
+    names = {it.service for one in incident.attempt.proposals.values() for it in one.plan.actions}
+    return {it.name: it.bound for it in fleet.service if it.name in names}
+
+
+def _forget_host_workloads(state: MachineState, before: Manifest) -> None:
+    """Drop the changes and the trust of removed services, so that a later namesake inherits neither."""
+    remaining = {(it.name, it.workload) for it in state.manifest.service}
+    for spec in before.service if before.host_watch and state.manifest.host_watch else ():
+        if spec.is_on_host and (spec.name, spec.workload) not in remaining:
+            state.service_changes.pop(spec.name, None)
+            for key in [it for it in state.records if it.startswith(record_key(spec.name, ""))]:
+                del state.records[key]
+
+
+def was_closed_by_removal(state: MachineState, incident: IncidentLifecycleState) -> bool:
+    """Check whether an incident ended because its service left the fleet."""
+    epochs = state.constitutions
+    at = bisect_left(epochs, incident.closed_at, key=lambda it: getattr(it, "after", 0))
+    if not 0 < at < len(epochs) or getattr(epochs[at], "after", 0) != incident.closed_at:
+        return False
+    old, new = (amendments_of(it).fleet_in(state.founding.fleet) for it in epochs[at - 1 : at + 1])
+    return old.spec(incident.subject) is not None and new.spec(incident.subject) is None
 
 
 def _forget_reports(docket: MachineState, successors: Sequence[AgentId]) -> None:

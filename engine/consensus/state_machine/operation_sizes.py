@@ -5,6 +5,7 @@ import msgspec
 from engine.core.types import (
     MAX_ITEMS,
     MAX_TEXT,
+    AddedWorkload,
     CatalogueUpgraded,
     ChangeObserved,
     FaultKind,
@@ -15,6 +16,7 @@ from engine.core.types import (
     SignalKind,
     SourceKind,
     Value,
+    WorkloadsChanged,
 )
 
 MAX_BYTES = 1 << 16
@@ -56,10 +58,12 @@ _SINCE: dict[object, int] = {
 }
 """The format version that introduced each fault or signal kind that format 1 did not have."""
 ADDED_FIELDS: dict[type, dict[str, tuple[int, int]]] = {
+    AddedWorkload: {"found": (5, 1)},
     ChangeObserved: {"undo_risks": (5, 0)},
     HypothesisEvidence: {"cites": (5, 0)},
     RemediationPlan: {"approval_reasons": (5, 0)},
     RevertChange: {"risks": (5, 0)},
+    WorkloadsChanged: {"links": (5, 1)},
 }
 """The fields that released types have gained, with the version from which they may be non-empty."""
 

@@ -6,8 +6,9 @@ unreadable therefore gives None or no rows.
 
 import os
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 from pathlib import Path
 
 from engine.core.procfs.stat import (
@@ -93,6 +94,17 @@ def read_tcp_sockets(
 ) -> Iterator[TcpSocket]:
     """Yield the sockets with one of ``states`` among the rows of ``read_tcp_lines``."""
     return parse_tcp_sockets(read_tcp_lines(pid, root, max_rows=max_rows, strict=strict), states)
+
+
+def read_listening_ports(pid: int | str, root: Path = PROC) -> frozenset[int]:
+    """Return the listening TCP ports of a network namespace. The kernel lists them before any connection."""
+    ports = set[int]()
+    for name in ("tcp", "tcp6"):
+        with suppress(OSError), (root / str(pid) / "net" / name).open() as table:
+            sockets = parse_tcp_sockets(islice(table, 1, MAX_TCP_ROWS), ALL_STATES)
+            listening = takewhile(lambda it: it.state is TcpState.LISTEN, sockets)
+            ports.update(it.local.port for it in listening)
+    return frozenset(ports)
 
 
 def read_tcp_lines(

@@ -176,7 +176,15 @@ from engine.core.types.swarm import (
     TraceEvent,
     Vitals,
 )
-from engine.core.types.workloads import AddedWorkload, RemovedWorkload, WorkloadsChanged
+from engine.core.types.workloads import (
+    AddedWorkload,
+    HostWorkload,
+    LearnedCall,
+    MovedPort,
+    RemovedWorkload,
+    WorkloadLink,
+    WorkloadsChanged,
+)
 
 __all__ = [
     "MAX_ITEMS",
@@ -241,6 +249,7 @@ __all__ = [
     "GenericAction",
     "Grown",
     "GuardedAction",
+    "HostWorkload",
     "Hypothesis",
     "HypothesisEvidence",
     "ImpactMeasured",
@@ -260,12 +269,14 @@ __all__ = [
     "InvitationExpired",
     "JoinTokenCreated",
     "KeyRevoked",
+    "LearnedCall",
     "LedgerEntry",
     "MaintenanceEnded",
     "MaintenanceStarted",
     "ManualResolution",
     "MemberEnrolled",
     "MemberMoved",
+    "MovedPort",
     "NodeJoined",
     "NoteAdded",
     "ObjectRef",
@@ -329,5 +340,6 @@ __all__ = [
     "UndoStepExecuted",
     "Value",
     "Vitals",
+    "WorkloadLink",
     "WorkloadsChanged",
 ]

@@ -18,11 +18,16 @@ import msgspec
 import structlog
 
 from engine.consensus.client import Overloaded
+from engine.consensus.cluster.action_catalogue import plan_rejection_reason
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.effective_policy import EffectivePolicy, initial_effective_policy
 from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of, effective_policy_of
-from engine.consensus.cluster.epoch_history import share_with_previous
+from engine.consensus.cluster.epoch_history import (
+    VERIFIED_WORKLOAD_EPOCHS,
+    differ_only_in_workloads,
+    share_with_previous,
+)
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import SLOW_STEP_MS, Rules
@@ -192,6 +197,10 @@ class Actuator:
             return self._initial_policy
         return effective_policy_of(self._constitutions[epoch], self._initial_policy)
 
+    def is_busy(self) -> bool:
+        """Check whether an action is running."""
+        return bool(self._busy_services)
+
     @property
     def is_frozen(self) -> bool:
         """Whether an operator has stopped all automation."""
@@ -300,10 +309,7 @@ class Actuator:
         entries = [self._journal.entry(key) for key, _ in steps]
         if all(entry is not None and entry.progress is StepProgress.REPORTED for entry in entries):
             return
-        law = self._law_for(order)
-        objection = authorization_objection(
-            order, self._constitutions, law.fleet, self._verifier, law.catalogue
-        )
+        objection = self._authorization_objection(order)
         if objection:
             self._refuse("order_refused", objection)
             return
@@ -323,6 +329,35 @@ class Actuator:
                 report = await (self._resume(entry) if entry else self._begin(key, action, order))
                 if report is None or report.outcome is not OutcomeKind.DONE:
                     return
+
+    def _authorization_objection(self, order: ActionRequest) -> str:
+        """Return why a request is not authorized. The discovery of other services voids no plan."""
+        law, epochs = self._law_for(order), self._constitutions
+        plan, epoch = order.certificate.plan, order.certificate.body.epoch
+        fleet = law.fleet
+        if fleet.host_watch and 0 <= epoch < len(epochs):
+            if not order.undo_orders and epoch in self._equivalent_epochs(len(epochs) - 1, order):
+                epochs = epochs[: epoch + 1]
+            # The plan's blast radius follows the calls that were known when it was proposed.
+            fleets = (self._policy_in(it).fleet for it in self._equivalent_epochs(epoch, order))
+            fleet = next(
+                (it for it in fleets if not plan_rejection_reason(plan, it, law.catalogue)), fleet
+            )
+        return authorization_objection(order, epochs, fleet, self._verifier, law.catalogue)
+
+    def _equivalent_epochs(self, newest: int, order: ActionRequest) -> Generator[int]:
+        """Yield ``newest``, then earlier epochs that differ only in workloads other than the plan's."""
+
+        def targets(epoch: int) -> dict[str, str]:
+            specs, names = self._policy_in(epoch).fleet.service, _services_of(order)
+            return {it.name: it.bound for it in specs if it.name in names}
+
+        yield newest
+        for epoch in reversed(range(max(0, newest - VERIFIED_WORKLOAD_EPOCHS), newest)):
+            pair = self._constitutions[epoch : epoch + 2]
+            if not differ_only_in_workloads(*pair) or targets(epoch) != targets(newest):
+                return
+            yield epoch
 
     async def _begin(
         self, key: ActionKey, action: Repair, order: ActionRequest

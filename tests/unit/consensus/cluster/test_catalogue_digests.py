@@ -21,6 +21,7 @@ PINNED = [
     (4, "a30f8fe027d985df403f4d91"),
     (4, "2d21534c514d0dc7afe39647"),
     (5, "f8af5e942692444737f754b1"),
+    (5, "d82ddf79dfa627528db38c3b"),
 ]
 """Format and digest prefix of each catalogue. Never edit a row. Formats 1 to 4 are closed."""
 
