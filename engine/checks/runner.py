@@ -142,7 +142,13 @@ class CheckScheduler:
         return added
 
     async def _repeat(self, collector: Collector) -> None:
-        while True:
+        """Run ``collector`` at its interval, until its service leaves the fleet."""
+
+        def has_service() -> bool:
+            return any(it.name == collector.service for it in self._known_services)
+
+        had_service = has_service()
+        while not had_service or has_service():
             await self._collect(collector, once=False)
             deepened, ended_s = self._deepened, self._monotonic_s()
             if not self.is_deep:
@@ -151,6 +157,10 @@ class CheckScheduler:
                         await deepened.wait()
             shortest_s = min(collector.deep_interval_s, collector.interval_s)
             await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
+        del self._collectors[collector.name]
+        self._builder.remove(collector)
+        with suppress(Exception):
+            collector.close()
 
     async def _collect(self, collector: Collector, *, once: bool) -> None:
         """Run ``collector`` once and record its result. A scheduled run that times out continues in its thread."""

@@ -69,6 +69,10 @@ class ReportBuilder:
         )
         self._states[collector.name] = _CollectorState(status)
 
+    def remove(self, collector: Collector) -> None:
+        """Forget a collector and its findings."""
+        del self._states[collector.name]
+
     def record(self, collector: Collector, result: CollectorResult, now_ms: int) -> None:
         """Replace a collector's findings with those of a run that has just succeeded."""
         state = self._states[collector.name]

@@ -33,11 +33,12 @@ async def run_checks(
     access_streams: Sequence[AccessLogStream] = (),
     evidence: EvidenceRecorder | None = None,
     fleet: Manifest | None = None,
+    targets: Callable[[], tuple[ServiceTarget, ...]] | None = None,
 ) -> AsyncGenerator[CheckScheduler | None]:
     """Run this machine's checks and publish their results while the context is open.
 
     Meanwhile, ``evidence`` can take snapshots of this machine. The discovered workloads of ``fleet``
-    are checked too.
+    are checked too. ``targets`` returns the services, if they can change meanwhile.
     """
     if not has_checks(settings, paths):
         yield None
@@ -46,7 +47,7 @@ async def run_checks(
     for log in settings.log:
         if log.path:
             log_files.setdefault(log.service, []).append(log.path)
-    services = partial(service_targets, manifest, settings, processes_of)
+    services = targets or partial(service_targets, manifest, settings, processes_of)
     of_machine = partial(
         machine_collectors,
         config=settings.checks,

@@ -225,6 +225,19 @@ class TrafficCollector(Collector):
                 ]
         return found, complete_since_ms
 
+    def follow_streams(self, streams: Sequence[AccessLogStream]) -> None:
+        """Read these streams in place of the earlier ones. A log that remains keeps its baselines."""
+        with self._lock:
+            old = self._logs
+            self._logs = {
+                key: it for key, it in old.items() if isinstance(it.source, AccessLogFiles)
+            }
+            for it in streams:
+                key = it.service, it.command
+                log = old.get(key) or _Log(*key, it, LogMonitor(self._settings, self._slo_ms))
+                log.has_backlog, log.source = log.has_requests, it
+                self._logs[key] = log
+
     def close(self) -> None:
         """Close all log files."""
         with self._lock:
@@ -266,6 +279,9 @@ class TrafficCollector(Collector):
                     self._forget_upstreams(now_ms)
         for name in before.keys() - self._services.keys():
             self._search(ServiceTarget(name=name), context, is_removed=True)
+            for state in (self._found, self._searched_ms, self._restarted_ms):
+                state.pop(name, None)
+            self._totals = {key: it for key, it in self._totals.items() if name not in key}
 
     def _has_log(self, service: str) -> bool:
         logs = (it for it in self._logs.values() if it.service == service)
