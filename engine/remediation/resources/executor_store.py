@@ -5,6 +5,8 @@ twice after a crash. SQLite runs with synchronous=FULL, as in ``engine.remediati
 """
 
 import sqlite3
+from collections.abc import Container
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -108,6 +110,13 @@ class ExecutorStore:
         self._db.execute(
             "INSERT OR REPLACE INTO services VALUES (?, ?)", (service, encode(remembered))
         )
+
+    def keep_only(self, services: Container[str]) -> None:
+        """Delete the state of all other services. On a full disk, a later call does that."""
+        gone = [(it,) for it in self.services() if it not in services]
+        with suppress(sqlite3.OperationalError):
+            self._db.executemany("DELETE FROM dials WHERE service=?", gone)
+            self._db.executemany("DELETE FROM services WHERE name=?", gone)
 
     def mark(self, key: ActionKey) -> StartedActionRecord | None:
         """Return the record of an action, or None if it was never started."""

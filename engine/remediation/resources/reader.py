@@ -89,6 +89,13 @@ class ServiceStateReader:
         for source in self._together:
             self._one_at_a_time |= dict.fromkeys(source.bindings, asyncio.Lock())
 
+    def continue_from(self, previous: "ServiceStateReader") -> None:
+        """Take over what the reader of the previous fleet knew about the services that remain."""
+        old = vars(previous)
+        same = {name for name, it in self._bindings.items() if old["_bindings"].get(name) == it}
+        for field in ("_newest", "_why", "_tries", "_seen", "_courses", "_containers", "_runs"):
+            getattr(self, field).update(it for it in old[field].items() if it[0] in same)
+
     async def run(self) -> None:
         """Poll until cancelled, with the polls of services and orchestrators staggered."""
         alone = [name for name in self._bindings if name not in self._source]
