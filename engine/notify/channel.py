@@ -40,7 +40,7 @@ class Notification(msgspec.Struct, frozen=True):
     @property
     def event(self) -> str:
         """The event type for webhooks and commands, such as ``incident.opened``."""
-        event = _EVENTS[self.act]
+        event = "fleet.changed" if self.message.is_notice else _EVENTS[self.act]
         return event.replace("incident.", "warning.") if self.message.warnings else event
 
 

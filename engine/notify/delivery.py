@@ -98,7 +98,7 @@ def next_delivery_action(
     This depends on what the channel last received, and on whether the outcome of an earlier
     delivery is unknown.
     """
-    if listener.habit is DeliveryMode.ONCE:
+    if listener.habit is DeliveryMode.ONCE or message.is_notice:
         return DeliveryAction.OPEN if told is None else None
     if listener.habit is DeliveryMode.IN_PLACE:
         return _next_in_place_action(message, told, listener, now_ms, unsure=unsure)

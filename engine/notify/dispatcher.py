@@ -13,6 +13,7 @@ from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
 from engine.notify.escalation import PagingEscalations
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage, message_of
+from engine.notify.notices import notice_messages
 from engine.notify.novelty import AlarmCauses
 from engine.notify.ongoing import with_ongoing
 from engine.notify.responses import NotificationResponse, NotifierOutbox
@@ -144,6 +145,8 @@ class Dispatcher:
         for member in filter(self._receives_warnings, self._members):
             options = DeliveryOptions(member.habit, hears_all=True, is_called=False, is_quiet=quiet)
             wanted[member.name] += [(it, options) for it in warnings]
+            if member.habit is not DeliveryMode.ALERT:
+                wanted[member.name] += [(it, options) for it in notice_messages(situation)]
         return wanted
 
     def _receives_warnings(self, member: ChannelProfile) -> bool:

@@ -279,6 +279,14 @@ class ActiveWarning(msgspec.Struct, frozen=True):
     """Whether the finding belongs to an incident, or is about to open one."""
 
 
+class FleetNotice(msgspec.Struct, frozen=True):
+    """A change that discovery has made to the fleet. It is sent once, and never pages."""
+
+    epoch: int
+    at_ms: int
+    text: str
+
+
 class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
     """A description of how an incident was resolved."""
 
@@ -352,6 +360,7 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     entries_missing: bool = False
     """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
     warnings: tuple[ActiveWarning, ...] = ()
+    fleet_notices: tuple[FleetNotice, ...] = ()
 
 
 class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -93,6 +93,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether an incident was closed without evidence of a recovery."""
     cause: StatedCause | None = None
     """The cause of the most urgent incident."""
+    is_notice: bool = False
+    """Whether the message is sent once, with nothing to resolve."""
 
     @property
     def is_over(self) -> bool:
@@ -139,6 +141,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def state(self) -> str:
         """The incident's state: Triggered, Acknowledged, Escalated or Resolved."""
+        if self.is_notice:
+            return "Notice"
         if self.warnings:
             return "Warning cleared" if self.is_over else "Warning"
         if self.is_over:

@@ -325,7 +325,7 @@ class Notifier:
             self.senders[name].want(letters)
 
     def _linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
-        if self.pages is None or message.warnings:
+        if self.pages is None or message.warnings or message.is_notice:
             return message
         return self.pages.linked(message, person)
 
