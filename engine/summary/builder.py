@@ -13,6 +13,7 @@ from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.consensus.state_machine.epochs import was_closed_by_removal
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.service_changes import find_change
@@ -169,6 +170,7 @@ def build_summary(
         declared_by=declaration.operator if declaration is not None else "",
         declared_title=declaration.title if declaration is not None else "",
         closes_itself=council is not None and council.closes_itself(incident.key),
+        is_removed=is_over and council is not None and was_closed_by_removal(council, incident),
         is_unverified=is_over
         and council is not None
         and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED),

@@ -457,6 +457,8 @@ def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried:
     took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
     if account.ended_as:
         return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
+    if account.is_removed:
+        return f"The incident was closed{took} because the service was removed."
     if account.is_unverified:
         return (
             f"The incident was closed{took} without evidence of a recovery. The fault may remain."
@@ -479,6 +481,8 @@ def follow_up_task(account: IncidentSummary) -> str:
     It is also empty for a cause that a check confirmed, because that check has seen it end.
     After an undo, it is what must be corrected so that the change does not come back.
     """
+    if account.is_removed:
+        return ""
     if account.is_over and account.what_changed is not None and account.what_changed.reminders:
         return " ".join(account.what_changed.reminders).removesuffix(".")
     if account.is_unverified:

@@ -72,7 +72,9 @@ def _resolution(account: IncidentSummary) -> IncidentResolution:
     return IncidentResolution(
         account.incident,
         describe_response(account),
-        headline(account),
+        f"{headline(account).rstrip('.')}. The service was removed"
+        if account.is_removed
+        else headline(account),
         follow_up_task(account),
         account.ended_ms,
         account.is_unverified,
