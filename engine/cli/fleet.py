@@ -352,9 +352,13 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
         may = ", ".join(f"{repair} {mode}" for repair, mode in spec.may.items())
         may = may.replace("* ", "") or "policy default"
         also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""
+        also += "; discovered" if spec.found else ""
+        also += "; port {} moved to {}".format(*spec.moved_port) if spec.moved_port else ""
         yield f"  {spec.name:<{width}}  {spec.kind:<8}  {may}{also}"
-    if fleet.watch:
-        yield f"watched namespaces: {', '.join(it.namespace for it in fleet.watch)}"
+    if fleet.host_watch:
+        yield "new services on this host are monitored automatically"
+    if fleet.namespaces:
+        yield f"watched namespaces: {', '.join(it.namespace for it in fleet.namespaces)}"
 
 
 def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:

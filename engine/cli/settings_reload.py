@@ -22,7 +22,7 @@ _RELOADED_LIVE = frozenset(
 )
 """Sections that the engine reloads while it runs (``engine.config.reload``)."""
 _POLICY_SECTIONS = frozenset({"policy", "automation", "handover"})
-_FLEET_SECTIONS = frozenset({"fleet", "resources", "action", "kubernetes"})
+_FLEET_SECTIONS = frozenset({"fleet", "resources", "action", "kubernetes", "discovery"})
 """Sections whose changes are applied and reported as a fleet change."""
 
 

@@ -18,10 +18,11 @@ from engine.changes.settings import ChangesConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
+from engine.config.host_discovery import DiscoveryConfig, has_options, port_of, with_port
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.command_triggers import MAX_COMMANDS
 from engine.consensus.cluster.fleet_changes import merge_discovered_services
-from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, read_manifest
 from engine.consensus.cluster.policy import (
     Automation,
     EscalationConfig,
@@ -347,6 +348,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The Kubernetes namespaces whose new workloads are monitored automatically."""
     recording: RecordingConfig = RecordingConfig()
     """The journal of each agent's telemetry, from which an incident can be replayed."""
+    discovery: DiscoveryConfig | None = None
+    """Which services of this machine are added and removed automatically. Without this section, none are."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""
@@ -646,12 +649,15 @@ def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
         for spec in manifest.service
     )
     watch = watched_namespaces(settings.kubernetes)
+    watch += (settings.discovery.watch,) if settings.discovery else ()
     return msgspec.structs.replace(manifest, service=services, watch=watch)
 
 
 def _watched_workloads(settings: EngineSettings) -> dict[str, str]:
-    """Return the workload of each listed service that runs in a watched namespace."""
-    return {
+    """Return the workload of each listed service that runs in a watched namespace or on the host."""
+    config = settings.discovery or DiscoveryConfig(tools=())
+    on_host = {name: config.workload_of(it) for name, it in settings.resources.items()}
+    return {name: it for name, it in on_host.items() if it} | {
         name: workload_path(binding)
         for name, binding in settings.resources.items()
         if isinstance(binding, Kubernetes) and any(it.covers(binding) for it in settings.kubernetes)
@@ -664,7 +670,7 @@ def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> Engi
     A discovered workload gets a resource only if ``[[kubernetes]]`` covers it, in the same cluster
     as when it was discovered.
     """
-    if not settings.kubernetes or not fleet.watch:
+    if not (settings.kubernetes or settings.discovery) or not fleet.watch:
         return settings
     gone = _watched_workloads(settings).keys() - {it.name for it in fleet.service}
     resources = {name: it for name, it in settings.resources.items() if name not in gone}
@@ -678,7 +684,44 @@ def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> Engi
                 if binding_digest(binding) == spec.bound:
                     resources[spec.name] = binding
     health = {name: url for name, url in settings.health.items() if name not in gone}
-    return msgspec.structs.replace(settings, resources=resources, health=health)
+    log = tuple(it for it in settings.log if it.service not in gone)
+    settings = msgspec.structs.replace(settings, resources=resources, health=health, log=log)
+    return _with_host_workloads(settings, fleet)
+
+
+def _with_host_workloads(settings: EngineSettings, fleet: Manifest) -> EngineSettings:
+    """Return ``settings`` with the services that were found on the host, and with moved ports."""
+    if settings.discovery is None:
+        return settings
+    resources, health, logs = dict(settings.resources), dict(settings.health), list(settings.log)
+    for spec in fleet.service:
+        name, found = spec.name, spec.found
+        if found and name not in resources and (it := _found_binding(spec, settings.discovery)):
+            resources[name] = it
+            with suppress(ValueError):
+                _check_url("health", found.health)
+                health.setdefault(name, found.health)
+            if found.log:
+                form = LogFormat.JSON if found.is_json_log else LogFormat.PLAIN
+                logs.append(LogFile(name, found.log, form))
+        if spec.moved_port and name in health and port_of(health[name]) == spec.moved_port[0]:
+            health[name] = with_port(health[name], spec.moved_port[1])
+    return msgspec.structs.replace(settings, resources=resources, health=health, log=tuple(logs))
+
+
+def _found_binding(spec: ServiceSpec, config: DiscoveryConfig) -> Binding | None:
+    """Return a reported resource, if it only names something in the scope of ``config``."""
+    if spec.found is None or not spec.is_on_host:
+        return None
+    try:
+        binding: Binding = msgspec.json.decode(spec.found.resource, type=Binding)
+    except msgspec.DecodeError:
+        return None
+    is_pinned = (config.workload_of(binding), binding_digest(binding)) == (
+        spec.workload,
+        spec.bound,
+    )
+    return binding if is_pinned and not has_options(binding) else None
 
 
 def manifest_of(paths: DataPaths, fleet: Manifest | None = None) -> Manifest:
@@ -693,6 +736,13 @@ def manifest_of(paths: DataPaths, fleet: Manifest | None = None) -> Manifest:
     listed = inline or read_manifest(paths.manifest)
     if fleet is None or not fleet.watch:
         return listed
+    if fleet.host_watch:
+        gone = {str(it.name) for it in listed.service} - {it.name for it in fleet.service}
+        listed = msgspec.structs.replace(
+            listed,
+            service=tuple(it for it in listed.service if it.name not in gone),
+            call=tuple(it for it in listed.call if gone.isdisjoint((it.caller, it.callee))),
+        )
     return merge_discovered_services(msgspec.structs.replace(listed, watch=fleet.watch), fleet)
 
 

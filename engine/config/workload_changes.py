@@ -1,13 +1,14 @@
 """Comparison of the fleet with the workloads that exist in its watched namespaces. No I/O."""
 
 import hashlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from engine.config.loader import EngineSettings, binding_digest, with_discovered_workloads
 from engine.config.services import internal_name
 from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.consensus.cluster.watched_workloads import (
+    MAX_REPORT_BYTES,
     MAX_REPORTS,
     WorkloadAmendments,
     with_workloads,
@@ -17,15 +18,17 @@ from engine.core.types import (
     MAX_ITEMS,
     MAX_TEXT,
     AddedWorkload,
+    MovedPort,
     RemovedWorkload,
     ServiceName,
+    WorkloadLink,
     WorkloadsChanged,
 )
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.candidates import Candidate
 from engine.remediation.orchestrators.kubernetes.namespace_settings import workload_path
 
-__all__ = ["WorkloadDifferences", "WorkloadKey", "key_of"]
+__all__ = ["WorkloadDifferences", "WorkloadKey", "key_of", "reports_for"]
 
 ADD_AFTER_S = 10.0
 """How long a workload must exist, so that the workloads of one installation join together."""
@@ -75,16 +78,38 @@ class WorkloadDifferences:
         new = [it for it, _ in ages if isinstance(it, AddedWorkload)]
         if not any(isinstance(it, AddedWorkload) and s >= ADD_AFTER_S for it, s in ages):
             new = []
-        rest = with_workloads(fleet, WorkloadAmendments(removed=tuple(gone)))
-        removed = tuple(it for it in gone if rest.spec(it.service) is None)
-        added = _fitting(rest, new[:MAX_AT_ONCE])
-        is_full = len(added) < len(new[:MAX_AT_ONCE])
-        self.left_out = tuple(it.workload for it in new[len(added) :]) if is_full else ()
-        count = min(MAX_AT_ONCE, max(len(added), len(removed)))
-        return [
-            WorkloadsChanged(added[at : at + MAX_ITEMS], removed[at : at + MAX_ITEMS])
-            for at in range(0, count, MAX_ITEMS)
-        ]
+        reports, self.left_out = reports_for(fleet, new, gone)
+        return reports
+
+
+def reports_for(
+    fleet: Manifest,
+    new: list[AddedWorkload],
+    gone: Sequence[RemovedWorkload],
+    links: Sequence[WorkloadLink] = (),
+) -> tuple[list[WorkloadsChanged], tuple[str, ...]]:
+    """Return one epoch's reports of the changes that have an effect, and the workloads without room."""
+    rest = with_workloads(fleet, WorkloadAmendments(removed=tuple(gone)))
+    removed = tuple(it for it in gone if rest.spec(it.service) is None)
+    added = _fitting(rest, new[:MAX_AT_ONCE])
+    is_full = len(added) < len(new[:MAX_AT_ONCE])
+    left_out = tuple(it.workload for it in new[len(added) :]) if is_full else ()
+    links = tuple(links[:MAX_AT_ONCE])
+    if (
+        links
+        and len(encode(with_workloads(rest, WorkloadAmendments(added, (), links))))
+        > MAX_DISCOVERED_FLEET_BYTES
+    ):
+        links = tuple(it for it in links if isinstance(it, MovedPort))
+    reports, count = list[WorkloadsChanged](), MAX_ITEMS
+    while (added or removed or links) and len(reports) < MAX_REPORTS:
+        report = WorkloadsChanged(added[:count], removed[:count], links[:count])
+        if count > 1 and len(encode(report)) > MAX_REPORT_BYTES:
+            count //= 2
+        else:
+            reports.append(report)
+            added, removed, links = added[count:], removed[count:], links[count:]
+    return reports, left_out
 
 
 def _removals(
@@ -98,7 +123,7 @@ def _removals(
     listed = {key_of(it) for it in settings.resources.values() if isinstance(it, Kubernetes)}
     probed = settings.promise.service if settings.promise is not None else ""
     for spec in fleet.service:
-        if not spec.workload or spec.place or spec.name == probed:
+        if not spec.workload or spec.place or spec.is_on_host or spec.name == probed:
             continue
         binding = bindings.get(spec.name)
         if binding is None:

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import (
     AbstractAsyncContextManager,
+    aclosing,
     asynccontextmanager,
     closing,
     nullcontext,
@@ -45,6 +46,7 @@ from engine.server.change_delivery import ChangeSender
 from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
+from engine.server.machine_monitor import MachineMonitor
 from engine.server.workload_discovery import WorkloadDiscovery
 
 MAX_QUEUED_REQUESTS = 64
@@ -100,36 +102,39 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
     _, *known = read_epoch_configs(paths.charters, genesis, verifier)
     evidence, changes = EvidenceRecorder(paths.actuator, clock), ChangeSender()
-    discovery = WorkloadDiscovery()
-    while True:
-        fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
-        ordered = DeferredReporter()
-        awaits_shop = not (paths.settings.exists() or demo_settings_file(paths).exists())
-        async with (
-            open_executor(paths, clock, evidence, changes, fleet) as executor,
-            discovery.running(settings_of(paths), fleet, ordered.submit),
-            serve_diagnostic_socket(paths, evidence) if abroad is None else nullcontext(),
-        ):
-            with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
-                actuator = Actuator(
-                    genesis, rules, manifest, verifier, journal, executor, ordered, clock
-                )
-                actuator.before_action = evidence.before_action
-                actuator.bound = binding_digests(settings_of(paths, fleet))
-                actuator.resume(known)
-                discovery.is_outdated = actuator.another_fleet.is_set
-                # Listen before connecting to the bus, so that freezing works even if the bus is
-                # down.
-                async with (
-                    serve_actuator_status(paths, partial(_epoch_of, actuator)),
-                    _freeze_listener(paths, abroad, actuator, signer),
-                    _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
-                ):
-                    await _serve_bus(
-                        paths, abroad, actuator, signer, ordered, genesis, evidence, changes
+    monitor = MachineMonitor(paths, clock, evidence)
+    discovery = WorkloadDiscovery(monitor, paths.actuator / "discovery.json")
+    async with aclosing(monitor):
+        while True:
+            fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
+            ordered = DeferredReporter()
+            awaits_shop = not (paths.settings.exists() or demo_settings_file(paths).exists())
+            async with (
+                open_executor(paths, clock, evidence, changes, fleet, monitor) as executor,
+                discovery.running(settings_of(paths), fleet, ordered.submit),
+                serve_diagnostic_socket(paths, evidence) if abroad is None else nullcontext(),
+            ):
+                with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
+                    actuator = Actuator(
+                        genesis, rules, manifest, verifier, journal, executor, ordered, clock
                     )
-        # The fleet has changed, so its executors must be reopened.
-        _, *known = actuator.constitutions
+                    actuator.before_action = evidence.before_action
+                    actuator.bound = binding_digests(settings_of(paths, fleet))
+                    actuator.resume(known)
+                    discovery.is_outdated = actuator.another_fleet.is_set
+                    discovery.is_fixing = actuator.is_busy
+                    # Listen before connecting to the bus, so that freezing works even if the bus is
+                    # down.
+                    async with (
+                        serve_actuator_status(paths, partial(_epoch_of, actuator)),
+                        _freeze_listener(paths, abroad, actuator, signer),
+                        _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
+                    ):
+                        await _serve_bus(
+                            paths, abroad, actuator, signer, ordered, genesis, evidence, changes
+                        )
+            # The fleet has changed, so its executors must be reopened.
+            _, *known = actuator.constitutions
 
 
 def _epoch_of(actuator: Actuator) -> int:

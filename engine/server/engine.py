@@ -77,6 +77,7 @@ from engine.incidents.message_trace import MessageTrace
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
 from engine.incidents.views.degraded_workloads import workload_warnings
+from engine.incidents.views.fleet_notices import FleetNotices
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.user_actions import BindingsWithActions
@@ -187,6 +188,7 @@ class Engine:
         if self._settings is not None:
             self._window.alerts_last_ms = self._settings.alerts.last_ms
         self._another_fleet = asyncio.Event()
+        self._fleet_notices = FleetNotices()
         self._trace = MessageTrace(paths.trace)
         self._sightings = StateHistory(paths.sightings)
         self._tape = TelemetryBuffer(paths.tape, is_rehearsal=self._settings is None)
@@ -385,6 +387,7 @@ class Engine:
         fleet = self._council.manifest
         happenings = self._replay.apply(entry)
         if self._council.manifest != fleet:
+            self._fleet_notices.follow(fleet, self._council, received_ms)
             self._window.follow(self._council.manifest)
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
@@ -602,6 +605,7 @@ class Engine:
                     *self._edited(),
                     *self._places.absences.notices(self._clock.unix_ms()),
                     *self._informer.notices,
+                    *(it.text for it in self._fleet_notices.recent(self._clock.unix_ms())[-1:]),
                 ),
             )
             self._shown = self._nodes.shown(self._runbooks.shown(self._shown))
@@ -774,6 +778,7 @@ class Engine:
                     entries_missing=not self._follower.is_complete,
                     away=self._places.silent(),
                     warnings=warnings,
+                    fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                 )
             )
             await asyncio.sleep(POLL_INTERVAL_S)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping
-from contextlib import asynccontextmanager, closing
+from contextlib import aclosing, asynccontextmanager, closing
 from typing import TYPE_CHECKING, Protocol
 
 from engine.config.loader import EngineSettings, demo_settings_of, settings_of
@@ -27,6 +27,7 @@ from engine.server.check_service import run_checks
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
+from engine.server.machine_monitor import MachineMonitor
 from engine.server.worker_restarts import WorkerRestartGuard
 
 if TYPE_CHECKING:
@@ -113,11 +114,12 @@ async def open_executor(
     evidence: EvidenceRecorder | None = None,
     changes: ChangeSender | None = None,
     fleet: Manifest | None = None,
+    monitor: MachineMonitor | None = None,
 ) -> AsyncGenerator[Executor]:
     """Open the executor that carries out fixes on the services in the instance's settings.
 
     While it is open, the direct checks run, changes are recorded, and the state of local services is served on the status socket.
-    The discovered workloads of ``fleet`` are included.
+    The discovered workloads of ``fleet`` are included. With ``monitor``, the checks continue afterwards.
 
     Raises:
         Malformed: The settings or the stored state of this machine cannot be read.
@@ -125,7 +127,10 @@ async def open_executor(
     if (settings := settings_of(paths, fleet) or demo_settings_of(paths)) is None:
         yield RoutingExecutor({})  # The demo shop has not started yet.
         return
-    async with _open_general(paths, settings, clock, evidence, changes, fleet) as general:
+    async with (
+        aclosing(MachineMonitor(paths, clock, evidence)) as own,
+        _open_general(paths, settings, clock, evidence, changes, fleet, monitor or own) as general,
+    ):
         yield general
 
 
@@ -137,6 +142,7 @@ async def _open_general(
     evidence: EvidenceRecorder | None,
     changes: ChangeSender | None,
     fleet: Manifest | None,
+    monitor: MachineMonitor,
 ) -> AsyncGenerator[RoutingExecutor]:
     executors: dict[str, ProcessExecutor] = {}
     aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
@@ -146,6 +152,8 @@ async def _open_general(
         from engine.remediation.actuator.aws_executor import AwsExecutor
 
         executors |= dict.fromkeys(aws, AwsExecutor(aws, client))
+    if not local:
+        await monitor.aclose()
     if not local and not settings.action:
         async with run_checks(paths, settings, clock, lambda _: (), evidence=evidence):
             yield RoutingExecutor(executors)
@@ -160,6 +168,8 @@ async def _open_general(
     from engine.server.action_handlers import MachineAccess, action_handlers
 
     with closing(ExecutorStore(paths.hands)) as memory:
+        if fleet is not None and fleet.watch:
+            memory.keep_only(local)
         upgrades = PackageUpgrades() if settings.checks.host else None
         reader = ServiceStateReader(local, memory, clock, upgrades=upgrades)
         if not local:
@@ -175,12 +185,10 @@ async def _open_general(
         turner = ParameterExecutor(local, reader, memory, clock)
         waiting = ConnectionMonitor(lambda: reader.status)
         logs = LogSources(settings, clock, speaks=reader.speaks)
+        checks = await monitor.follow(settings, fleet, reader, logs.access_streams)
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status),
             serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
-            run_checks(
-                paths, settings, clock, reader.processes_of, logs.access_streams, evidence, fleet
-            ) as checks,
             run_changes(
                 *(paths, settings, clock, reader.processes_of, checks, changes),
                 reader.revision_of,
@@ -188,7 +196,10 @@ async def _open_general(
             ) as states,
             asyncio.TaskGroup() as tasks,
         ):
-            working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]
+            working = [
+                tasks.create_task(it)
+                for it in (reader.run(), turner.run(), waiting.run(), monitor.watch())
+            ]
             try:
                 handlers = action_handlers(
                     MachineAccess(paths, settings, local, reader, clock, states, checks)

@@ -1,28 +1,31 @@
-"""The actuator's task that keeps the fleet in step with the watched Kubernetes namespaces."""
+"""The actuator's task that keeps the fleet in step with the host and the watched Kubernetes namespaces."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
+from msgspec.structs import replace
 
-from engine.config.loader import EngineSettings
+from engine.config.loader import EngineSettings, with_bindings
 from engine.config.workload_changes import WorkloadDifferences, WorkloadKey, key_of
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.installation import COMMAND
-from engine.core.types import Operation
+from engine.core.types import Operation, WorkloadsChanged
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.candidates import PLURALS, Candidate, candidates_in
 from engine.remediation.orchestrators.kubernetes.namespace_settings import (
     KubernetesConfig,
-    watched_namespaces,
 )
 from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
 
 if TYPE_CHECKING:
     from engine.remediation.orchestrators.kubernetes.watch.namespace import NamespaceCache
+    from engine.server.host_watch import HostWatch
+    from engine.server.machine_monitor import MachineMonitor
 
 __all__ = ["WorkloadDiscovery"]
 
@@ -70,7 +73,11 @@ _Namespaces = dict[tuple[str, str], _Namespace]
 class WorkloadDiscovery:
     """Reports new and deleted workloads to the ledger. One instance serves all epochs."""
 
-    def __init__(self) -> None:
+    def __init__(self, monitor: "MachineMonitor | None" = None, file: Path | None = None) -> None:
+        """Follow the host too if its ``monitor`` is given, with a ``file`` for what scans remember."""
+        self._monitor, self._file = monitor, file
+        self._host: HostWatch | None = None
+        self.is_fixing: Callable[[], bool] = lambda: False
         self.is_outdated: Callable[[], bool] = lambda: False
         """Returns whether a newer fleet is in effect than the one that ``running`` was given."""
         self._differences = WorkloadDifferences()
@@ -79,21 +86,24 @@ class WorkloadDiscovery:
     async def running(
         self, settings: EngineSettings | None, fleet: Manifest, submit: Submit
     ) -> AsyncGenerator[None]:
-        """Compare ``fleet`` with the namespaces in ``settings`` while the context is open."""
-        if settings is None or not settings.kubernetes:
+        """Compare ``fleet`` with the host and the namespaces in ``settings`` while the context is open."""
+        if settings is None or not (settings.kubernetes or settings.discovery):
             yield
             return
-        if watched_namespaces(settings.kubernetes) != fleet.watch:
+        wanted = with_bindings(fleet, settings).watch
+        if wanted != tuple(replace(it, deleted=()) for it in fleet.watch):
             # Only an admin's command may change which workloads can be added, or in which mode.
             log.warning("namespaces_not_applied", mend=f"{COMMAND} fleet set FILE")
             yield
             return
-        # Import lazily: an actuator without a cluster needs no HTTP client.
-        from engine.remediation.orchestrators.kubernetes.watch.namespace import namespace_cache
-
         with ExitStack() as stack:
             namespaces: _Namespaces = {}
             for config in settings.kubernetes:
+                # Import lazily: an actuator without a cluster needs no client for one.
+                from engine.remediation.orchestrators.kubernetes.watch.namespace import (
+                    namespace_cache,
+                )
+
                 for name in config.namespaces:
                     cache = stack.enter_context(namespace_cache(config.binding(name)))
                     cache.drops_deleted = True
@@ -115,13 +125,32 @@ class WorkloadDiscovery:
             await asyncio.gather(*(it.update() for it in namespaces.values()))
             found = {key: it for one in namespaces.values() for key, it in one.found.items()}
             now_s = asyncio.get_running_loop().time()
-            reports = self._differences.due(settings, fleet, found, is_visible, now_s)
+            reports = (
+                self._differences.due(settings, fleet, found, is_visible, now_s)
+                if namespaces
+                else []
+            )
             for (_, name), it in namespaces.items():
                 left_out = self._differences.left_out
                 it.cache.left_out = sum(path.startswith(f"{name}/") for path in left_out)
+            reports = reports or await self._host_reports(settings, fleet, now_s)
             if reports and not self.is_outdated():
                 with suppress(TimeoutError, Overloaded):
                     async with asyncio.timeout(RESUBMIT_S):
                         await submit(reports)
                 await asyncio.sleep(RESUBMIT_S)
             await asyncio.sleep(COMPARE_INTERVAL_S)
+
+    async def _host_reports(
+        self, settings: EngineSettings, fleet: Manifest, now_s: float
+    ) -> list[WorkloadsChanged]:
+        monitor = self._monitor
+        if not (settings.discovery and monitor and self._file) or self.is_outdated():
+            return []
+        if self._host is None:
+            from engine.server.host_watch import HostWatch  # Loads all of discovery.
+
+            self._host = HostWatch(self._file)
+        return await self._host.due(
+            settings, fleet, monitor.status, monitor.connections, now_s, is_fixing=self.is_fixing()
+        )

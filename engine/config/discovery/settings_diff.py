@@ -1,7 +1,10 @@
 """Differences between the discovered services and the settings file. No I/O."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
+from engine.config.discovery.capabilities import binding_of
+from engine.config.host_discovery import HOST_TOOLS, DiscoveryConfig, resource_key
+from engine.config.services import internal_name, toml
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.remediation.orchestrators.base_binding import NON_IDENTITY_FIELDS, fields_of
 from engine.remediation.orchestrators.discovered import (
@@ -9,10 +12,17 @@ from engine.remediation.orchestrators.discovered import (
     DiscoveredCall,
     DiscoveredService,
 )
-from engine.remediation.resources.bindings import Binding
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.resources.bindings import Binding, Supervisord
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["configured_names", "new_and_missing_services", "new_calls"]
+__all__ = [
+    "configured_names",
+    "discovery_table_text",
+    "is_left_out",
+    "new_and_missing_services",
+    "new_calls",
+]
 
 
 def configured_names(
@@ -41,21 +51,61 @@ def new_and_missing_services(
     return tuple(new), tuple(it.name for it in manifest.service if it.name not in known)
 
 
-def new_calls(found: Iterable[DiscoveredCall], manifest: Manifest) -> tuple[DiscoveredCall, ...]:
+def new_calls(
+    found: Iterable[DiscoveredCall],
+    manifest: Manifest,
+    added: Sequence[str] = (),
+    *,
+    follows_host: bool = False,
+) -> tuple[DiscoveredCall, ...]:
     """Return the observed calls between configured services that the manifest lacks.
 
     Calls inferred from a service's configuration count only if the manifest has no calls at all,
-    because the user may have removed one on purpose.
+    because the user may have removed one on purpose. They always count with ``follows_host``, and for
+    a callee among the services that are being ``added``.
     """
     names = ServiceNames.of(manifest.service)
     known = {(it.caller, it.callee) for it in manifest.call}
     seen = {
-        (names.match(it.caller), names.match(it.callee)): it
+        (names.match(it.caller), it.callee if it.callee in added else names.match(it.callee)): it
         for it in found
         if it.known_by is CallEvidence.SOCKETS
-        or (not known and it.known_by is CallEvidence.ENVIRONMENT)
+        or (
+            (follows_host or not known or it.callee in added)
+            and it.known_by is CallEvidence.ENVIRONMENT
+        )
     }
     return tuple(it for pair, it in seen.items() if None not in pair and pair not in known)
+
+
+def is_left_out(service: DiscoveredService, config: DiscoveryConfig | None) -> bool:
+    """Check whether the user has excluded an unlisted service, or deleted it from the settings."""
+    binding = binding_of(service.resource) if service.resource else None
+    return bool(config and config.leaves_out(binding, service.name, internal_name(service.name)))
+
+
+def discovery_table_text(where: DiscoveryOptions, found: Iterable[DiscoveredService]) -> str:
+    """Return the ``[discovery]`` table for what was scanned, or "" if no service runs on this host."""
+    tools = tuple(
+        it
+        for it in where.tools
+        if it in HOST_TOOLS and not (it == "docker" and where.docker_is_far)
+    )
+    bindings = [binding_of(it.resource) for it in found if it.resource]
+    sockets = sorted(
+        {*where.supervisord, *(it.socket for it in bindings if isinstance(it, Supervisord))}
+    )
+    config = DiscoveryConfig(tools, tuple(sockets))
+    known = [resource_key(it) for it in bindings if it and config.workload_of(it)]
+    lines = [
+        "[discovery]             # new services are monitored in observe mode, and deleted ones are dropped",
+        f"tools = {toml(tools)}",
+        *([f"supervisord = {toml(sockets)}"] if sockets else []),
+        'exclude = []            # names, such as "test-*"',
+        "# One of these stays unmonitored if you delete its table.",
+        f"known = {toml(known)}",
+    ]
+    return "\n".join(lines) + "\n\n" if known else ""
 
 
 def _key(table: Mapping[str, object]) -> tuple[tuple[str, str], ...]:

@@ -1,0 +1,94 @@
+"""The part of the actuator's monitoring that continues while discovery changes the fleet."""
+
+import asyncio
+from collections.abc import Sequence
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.runner import CheckScheduler
+from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.streams import AccessLogStream
+from engine.config.loader import EngineSettings, manifest_of, settings_of
+from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
+from engine.core.clock import Clock
+from engine.core.paths import DataPaths
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.server.check_service import run_checks, service_targets
+from engine.server.evidence_recorder import EvidenceRecorder
+from engine.topology.model import Connection
+
+
+class MachineMonitor:
+    """Runs the direct checks across fleets, so that their baselines, forecasts and onsets survive."""
+
+    def __init__(self, paths: DataPaths, clock: Clock, evidence: EvidenceRecorder | None) -> None:
+        self._paths, self._clock, self._evidence = paths, clock, evidence
+        self._current: tuple[Manifest, EngineSettings, ServiceStateReader] | None = None
+        self._started_with: object = None
+        self._streams: list[AccessLogStream] = []
+        self._checks: CheckScheduler | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def status(self) -> ReportedFleetStatus:
+        """The latest state of the monitored services."""
+        return self._current[2].status if self._current else ReportedFleetStatus(())
+
+    @property
+    def connections(self) -> Sequence[Connection]:
+        """The connections in the latest map of the system."""
+        found = self._checks.report.system_map if self._checks else None
+        return found.connections if found else ()
+
+    async def follow(
+        self,
+        settings: EngineSettings,
+        fleet: Manifest | None,
+        reader: ServiceStateReader,
+        streams: Sequence[AccessLogStream],
+    ) -> CheckScheduler | None:
+        """Check the services of ``fleet`` from now on. The checks restart only for edited settings."""
+        manifest, previous = manifest_of(self._paths, fleet), self._current
+        if previous is not None:
+            reader.continue_from(previous[2])
+        written = (settings_of(self._paths), manifest.objective)
+        if written != self._started_with or self._checks is None:
+            await self.aclose()
+        self._current, self._started_with = (manifest, settings, reader), written
+        self._streams[:] = streams
+        if self._checks is None:
+            started = asyncio.Event()
+            self._task = asyncio.create_task(self._run(settings, fleet, started))
+            self._task.add_done_callback(lambda _: started.set())
+            await started.wait()
+        elif isinstance(traffic := self._checks.collector(TrafficCollector.name), TrafficCollector):
+            await asyncio.to_thread(traffic.follow_streams, streams)
+        return self._checks
+
+    async def watch(self) -> None:
+        """Raise the error that ends the checks, if one does."""
+        if self._task is not None:
+            await asyncio.shield(self._task)
+
+    async def aclose(self) -> None:
+        """Stop the checks."""
+        task, self._task, self._checks, self._current = self._task, None, None, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    async def _run(
+        self, settings: EngineSettings, fleet: Manifest | None, started: asyncio.Event
+    ) -> None:
+        async with run_checks(
+            *(self._paths, settings, self._clock, self._processes_of, self._streams),
+            *(self._evidence, fleet),
+            targets=self._targets,
+        ) as self._checks:
+            started.set()
+            await asyncio.Event().wait()
+
+    def _processes_of(self, service: str) -> Sequence[tuple[str, int]]:
+        return self._current[2].processes_of(service) if self._current else ()
+
+    def _targets(self) -> tuple[ServiceTarget, ...]:
+        return service_targets(*self._current[:2], self._processes_of) if self._current else ()

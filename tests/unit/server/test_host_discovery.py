@@ -1,0 +1,360 @@
+"""From a host's units and containers, through the ledger, to the fleet and its notices."""
+
+import asyncio
+import json
+from contextlib import aclosing, closing
+
+import pytest
+from msgspec.structs import replace
+
+from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.settings_diff import discovery_table_text, new_calls
+from engine.config.host_changes import BURST_EPOCHS
+from engine.config.host_discovery import resource_key
+from engine.config.loader import (
+    binding_digest,
+    prepare,
+    read_settings,
+    with_bindings,
+    with_discovered_workloads,
+)
+from engine.consensus.cluster.fleet_changes import differences, merge_discovered_services
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.core.clock import SystemClock
+from engine.core.paths import DataPaths
+from engine.core.types import AddedWorkload, HostWorkload, Policy, WorkloadsChanged
+from engine.incidents.views.fleet_notices import FleetNotices
+from engine.remediation.orchestrators.discovered import (
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredService,
+)
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.tool_query import ToolOutput
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.server import host_definitions, host_scanner
+from engine.server.host_fingerprint import Fingerprint, FingerprintReader
+from engine.server.host_watch import HostWatch
+from engine.server.machine_monitor import MachineMonitor
+from engine.topology.model import Connection, Provenance
+from tests.cluster_harness import OPERATOR, ClusterHarness
+from tests.unit.notify.notifier_harness import notifier_harness
+from tests.unit.notify.test_warnings import CHANNELS
+
+WEB = '[[service]]\nname = "web"\nresource = { type = "systemd", unit = "web" }\n'
+DB = WEB.replace("web", "db")
+
+
+class Host:
+    """A host with systemd and Docker, in virtual time, and the cluster that follows it."""
+
+    def __init__(self, directory):
+        self.directory, self.cluster, self.notices = directory, ClusterHarness(), FleetNotices()
+        self.listed, self.defined, self.transient, self.connections = {}, set(), set(), []
+        self.now_s, self.scans, self.is_broken = 0, 0, False
+        self.start("web")
+        self.start("db")
+        self.configure(WEB + DB)
+        self.reboot()
+
+    def reboot(self):
+        self.watch = HostWatch(self.directory / "discovery.json", self)
+
+    def configure(self, text):
+        (file := self.directory / "shop.toml").write_text(f"[discovery]\n{text}")
+        self.settings, manifest, _ = read_settings(file)
+        wanted = merge_discovered_services(with_bindings(manifest, self.settings), self.fleet)
+        if changes := list(differences(self.fleet, wanted)):
+            self.cluster.say(OPERATOR, self.cluster.edited(wanted))
+            self.cluster.begin_epoch()
+        return changes
+
+    def start(self, name, ports=(), **resource):
+        resource = resource or {"type": "systemd", "unit": f"{name}.service"}
+        self.listed[name] = DiscoveredService(
+            name=name, place="here", resource=resource, ports=ports, pid=1 << 23
+        )
+        self.defined.add(name)
+
+    def delete(self, name):
+        del self.listed[name]
+        self.defined.remove(name)
+
+    def read(self):
+        ports = frozenset(port for it in self.listed.values() for port in it.ports)
+        return Fingerprint(frozenset(map(hash, self.listed)), ports)
+
+    async def list_services(self, *_):
+        self.scans += 1
+        return () if self.is_broken else tuple(self.listed.values())
+
+    async def query_tool(self, *argv):
+        name = argv[-1].removesuffix(".service").rpartition("=")[2]
+        if argv[0] == "systemctl":
+            text = f"ActiveState=inactive LoadState={'loaded' if name in self.defined else 'not-found'}"
+            text += " Transient=yes" * (name in self.transient)
+        elif argv[1] == "inspect":
+            labels = {"com.docker.compose.project.config_files": str(self.directory / "c.yml")}
+            text = json.dumps(
+                [
+                    {
+                        "HostConfig": {"AutoRemove": name in self.transient},
+                        "Config": {"Labels": labels},
+                    }
+                ]
+            )
+        else:
+            text = " ".join(self.defined & {name} if "--filter" in argv[-1] else self.defined)
+        return ToolOutput(1, "", "") if self.is_broken else ToolOutput(0, text, "")
+
+    @property
+    def fleet(self):
+        return self.cluster.council.manifest
+
+    @property
+    def effective(self):
+        return with_discovered_workloads(self.settings, self.fleet)
+
+    @property
+    def texts(self):
+        return [it.text for it in self.notices.recent(0)]
+
+    def apply(self, *reports):
+        before = self.fleet
+        assert "ignored" not in [it.kind for it in self.cluster.say(ACTUATOR, *reports)]
+        self.cluster.begin_epoch()
+        self.notices.follow(before, self.cluster.council, 0)
+
+    async def after(self, seconds=57):
+        for _ in range(seconds // 3):
+            self.now_s += 3
+            inputs = (self.settings, self.fleet, ReportedFleetStatus(()), self.connections)
+            if reports := await self.watch.due(*inputs, self.now_s):
+                self.apply(*reports)
+        return {it.name for it in self.fleet.service}
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    host = Host(tmp_path)
+    monkeypatch.setattr(host_scanner, "list_services", host.list_services)
+    monkeypatch.setattr(host_definitions, "query_tool", host.query_tool)
+    return host
+
+
+@pytest.fixture
+async def port():
+    async def respond(reader, writer):
+        await reader.read(4_096)
+        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+        yield server.sockets[0].getsockname()[1]
+
+
+async def test_a_new_unit_joins_in_observe_mode_with_one_notice_and_no_page(host, tmp_path):
+    await host.after(3)
+    host.start("crm")
+
+    assert "crm" in await host.after()
+    assert host.fleet.spec("crm").mode("restart-service") is Policy.OBSERVE
+    assert host.effective.resources["crm"].unit == "crm.service"
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
+        await it.play(5, fleet_notices=host.notices.recent(0))
+        it.restart(*CHANNELS)
+        await it.play(600, fleet_notices=host.notices.recent(0))
+        await it.play(70)
+        assert [one["type"] for one in it.office.webhook.events.values()] == ["fleet.changed"]
+        assert (len(it.office.slack.roots), len(it.office.mail.mails)) == (1, 1)
+        assert not it.office.pagerduty.alerts
+
+
+async def test_a_rename_is_one_change(host, port):
+    host.start("db", (port,))
+    await host.after()
+    host.delete("db")
+    host.start("store", (port,))
+
+    assert await host.after() == {"web", "store"}
+    assert host.texts == ["service db was renamed to store, which is in observe mode"]
+
+
+async def test_neither_a_stopped_unit_nor_a_failed_scan_is_a_removal(host):
+    del host.listed["db"]
+    assert "db" in await host.after(900)
+    host.is_broken, host.defined = True, {"web"}
+    assert "db" in await host.after(900)
+    host.is_broken = False
+    assert await host.after() == {"web"}
+
+
+async def test_a_compose_service_leaves_only_when_its_file_drops_it(host, tmp_path):
+    (tmp_path / "c.yml").write_text("services:\n  api:\n    image: api\n")
+    host.start("api", type="compose", project="shop", service="api")
+    await host.after()
+    host.delete("api")
+    host.reboot()
+    assert "api" in await host.after(900)
+
+    (tmp_path / "c.yml").write_text("services:\n  other:\n    image: api\n")
+    assert "api" not in await host.after()
+
+
+async def test_what_is_transient_or_has_never_run_does_not_join(host):
+    host.transient = {"run-1", "once"}
+    for name in ("run-1", "dead"):
+        host.start(name)
+    host.listed["dead"] = replace(host.listed["dead"], state="down (exit-code)")
+    for name in ("once", "build"):
+        host.start(name, type="docker", container=name)
+
+    assert await host.after(300) == {"web", "db"}
+    assert await host.after(400) == {"web", "db", "build"}
+
+
+@pytest.mark.parametrize(
+    "setting", ['exclude = ["c*"]', 'known = ["systemd/crm"]', 'tools = ["docker"]']
+)
+async def test_the_settings_remove_a_discovered_service_for_good(host, setting):
+    host.start("crm")
+    await host.after()
+    host.configure(f"{setting}\n{WEB}{DB}")
+
+    assert await host.after(900) == {"web", "db"}
+
+
+async def test_a_service_that_the_user_deleted_does_not_come_back(host):
+    host.configure(WEB)
+
+    assert await host.after(900) == {"web"}
+    assert not host.configure(WEB)
+
+
+async def test_a_health_check_follows_a_port_that_moved_during_a_reboot(host, port):
+    host.configure(text := f'{DB}{WEB}health = "http://127.0.0.1:1/up"')
+    host.start("web", (1,))
+    await host.after()
+    host.reboot()
+    host.start("web", (port,))
+    await host.after(3)
+
+    assert host.effective.health["web"] == f"http://127.0.0.1:{port}/up"
+    assert not host.configure(text)
+    host.configure(text.replace(":1/", ":2/"))
+    assert host.effective.health["web"] == "http://127.0.0.1:2/up"
+
+
+@pytest.mark.parametrize("own", [(1,), ()], ids=["admin port", "through a proxy"])
+async def test_a_port_that_was_always_open_does_not_hide_a_failure(host, port, own):
+    host.configure(f'{DB}{WEB}health = "http://127.0.0.1:1/up"')
+    host.start("web", (*own, port))
+    await host.after()
+    host.start("web", (port,))
+    await host.after()
+
+    assert host.effective.health == host.settings.health
+
+
+async def test_calls_join_without_a_notice_and_leave_with_their_service(host):
+    host.connections = [
+        Connection("web", "db", (Provenance.OBSERVED,)),
+        Connection("db", "web", (Provenance.DECLARED,)),
+        Connection("web", "bank:443", (Provenance.OBSERVED,)),
+    ]
+    await host.after(90)
+
+    assert [(it.caller, it.callee, it.known_by) for it in host.fleet.call] == [
+        ("web", "db", "sockets")
+    ]
+    assert not host.texts
+    assert not host.configure(WEB + DB)
+    host.delete("db")
+    assert await host.after() == {"web"}
+    assert not host.fleet.call
+
+
+@pytest.mark.parametrize(
+    "resource",
+    [
+        {"type": "command", "status": ["/bin/true"], "restart": ["/bin/true"]},
+        {"type": "systemd", "unit": "crm", "release_link": "/srv/current"},
+        {"type": "supervisord", "socket": "/home/other/s.sock", "program": "crm"},
+    ],
+)
+def test_a_reported_resource_has_no_commands_and_stays_in_the_scope(host, resource):
+    binding, found = binding_of(resource), HostWorkload(json.dumps(resource))
+    pins = (f"@host/{resource_key(binding)}", binding_digest(binding), host.fleet.host_watch.bound)
+
+    host.apply(WorkloadsChanged((AddedWorkload("crm", *pins, found=found),)))
+
+    assert "crm" not in host.effective.resources
+
+
+async def test_an_idle_host_is_scanned_six_times_an_hour(host):
+    await host.after()
+    host.scans = 0
+    await host.after(3_600)
+
+    assert host.scans == 6
+
+
+async def test_a_thousand_services_that_come_and_go_leave_nothing_behind(host, tmp_path):
+    for number in range(1_000):
+        host.start(f"preview-{number}")
+        await host.after(45)
+        host.delete(f"preview-{number}")
+
+    assert await host.after(1_000) == {"web", "db"}
+    assert BURST_EPOCHS < host.cluster.genesis.epoch < 100
+    assert not any(host.cluster.genesis.amendments.workloads)
+    assert len(json.loads((tmp_path / "discovery.json").read_text())) == 2
+
+
+async def test_the_checks_and_states_of_other_services_outlive_a_change(host, tmp_path):
+    host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
+    paths, clock = DataPaths(tmp_path / "data"), SystemClock()
+    paths.actuator.mkdir(parents=True)
+    prepare(tmp_path / "shop.toml", paths)
+    async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
+        with closing(ExecutorStore(paths.hands)) as store:
+            reader = ServiceStateReader(host.effective.resources, store, clock)
+            for name in ("web", "db"):
+                reader._take(name, ObservedState(True, "1"))
+            checks = await monitor.follow(host.effective, host.fleet, reader, ())
+            host.delete("db")
+            store.keep_only(await host.after())
+            reader = ServiceStateReader(host.effective.resources, store, clock)
+
+            assert await monitor.follow(host.effective, host.fleet, reader, ()) is checks
+            assert [it.name for it in checks._current_services()] == ["web"]
+            assert [it.name for it in monitor.status.services] == list(store.services()) == ["web"]
+
+
+def test_connect_writes_its_own_scope_and_saves_a_call_to_a_new_service(host):
+    table = discovery_table_text(DiscoveryOptions(("systemd", "prometheus")), host.listed.values())
+    host.configure(table.removeprefix("[discovery]") + WEB)
+    call = DiscoveredCall("web", "crm", CallEvidence.ENVIRONMENT)
+
+    assert host.settings.discovery.tools == ("systemd",)
+    assert host.settings.discovery.known == ("systemd/web", "systemd/db")
+    assert new_calls([call], host.fleet, ["crm"]) == (call,)
+
+
+async def test_the_fingerprint_shows_a_port_and_a_process_that_lasts(port):
+    reader = FingerprintReader()
+    shell = await asyncio.create_subprocess_exec(
+        *("sh", "-c", "setsid sh -c 'echo $$; exec cat'; :"), stdin=-1, stdout=-1
+    )
+    pid = int(await shell.stdout.readline())
+    shell.stdin.write(b"running\n")
+    await shell.stdout.readline()
+    first, second = reader.read(), reader.read()
+    shell.stdin.close()
+    await shell.wait()
+
+    assert port in first.ports
+    assert pid in second.leaders - first.leaders
