@@ -207,7 +207,7 @@ def run(args: argparse.Namespace) -> int:
         again = bool(args.may) and is_last_requested_mode(toml_text(args.file), args.may)
         add_to_settings(args, found, questions)
     else:
-        _write(args, found, questions)
+        _write(args, found, questions, where)
     _offer_accounts(args, found)
     if args.keep:
         from engine.cli.install import install_engine
@@ -306,8 +306,14 @@ async def discovery_scope(
 # --- Settings file --------------------------------------------------------------------------------
 
 
-def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter) -> None:
+def _write(
+    args: argparse.Namespace,
+    found: "ScanResult",
+    questions: TerminalPrompter,
+    where: "DiscoveryOptions",
+) -> None:
     from engine.config.discovery.processes import taken_ports
+    from engine.config.discovery.settings_diff import discovery_table_text
     from engine.config.discovery.settings_text import free_ports, new_settings_text
 
     mode = args.may or questions.choice(
@@ -321,6 +327,8 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
         found.promise,
         args.namespace,
     )
+    table = discovery_table_text(where, found.services)
+    text = text.replace("\n[[service]]", f"\n{table}[[service]]", 1)
     validate_settings_text(text, args.file)
     if not args.keep and not questions.agreed(
         f"Write {args.file} ({len(text.splitlines())} lines)?", default=True
@@ -398,7 +406,11 @@ def add_to_settings(
 ) -> None:
     """Show newly discovered services, calls and probe, and add them to the settings if the user agrees."""
     from engine._compat.settings import read_aliased_toml
-    from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
+    from engine.config.discovery.settings_diff import (
+        is_left_out,
+        new_and_missing_services,
+        new_calls,
+    )
     from engine.config.discovery.settings_text import (
         call_text,
         probe_table_text,
@@ -412,6 +424,9 @@ def add_to_settings(
     except Malformed as error:
         raise CommandError(f"{error}; or choose another settings file", exit_code=2) from None
     new, gone = new_and_missing_services(found.services, settings.resources, manifest)
+    if left_out := [it.name for it in new if is_left_out(it, settings.discovery)]:
+        _print_lines(f"left out by known or exclude in [discovery]: {', '.join(left_out)}")
+        new = tuple(it for it in new if it.name not in left_out)
     if args.may:
         _set_mode(args.file, args.may)
     if gone and found.services:
@@ -428,7 +443,9 @@ def add_to_settings(
         old_names = read_aliased_toml(args.file, "settings").old_names
         more = {it.name: services_text([it], calls, old_names) for it in new}
     if not settings.fleet:
-        seen = new_calls(found.calls, manifest)
+        seen = new_calls(
+            found.calls, manifest, [it.name for it in new], follows_host=bool(settings.discovery)
+        )
         more |= {f"{it.caller} calls {it.callee}": call_text(it) for it in seen}
     if settings.promise is None and found.promise is not None:
         more["[probe]"] = probe_table_text(found.promise, known)
@@ -439,7 +456,7 @@ def add_to_settings(
         _print_lines(
             *(
                 [f"{args.file} already lists all of these services"]
-                if found.services and not new
+                if found.services and not new and not left_out
                 else []
             )
         )
