@@ -3,6 +3,7 @@
 from engine.notify.engine_status import EngineStatusReport, NotificationStage
 from engine.notify.grouping import notification_name
 from engine.notify.message import NotificationMessage
+from engine.summary.formatting import capitalize_first
 
 
 def notice_messages(status: EngineStatusReport) -> list[NotificationMessage]:
@@ -12,7 +13,7 @@ def notice_messages(status: EngineStatusReport) -> list[NotificationMessage]:
             name=notification_name(status.cluster, f"fleet {it.epoch}"),
             fleet=status.fleet,
             stage=NotificationStage.OVER,
-            title=it.text,
+            title=capitalize_first(it.text),
             since_ms=it.at_ms,
             ended_ms=it.at_ms,
             is_notice=True,

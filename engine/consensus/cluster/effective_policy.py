@@ -63,6 +63,16 @@ class ApiClient(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     scopes: tuple[ClientScope, ...]
 
 
+class _RemovalsAndLinks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The removed workloads with the calls and moved ports of format 5.1.
+
+    A sixteenth field in ``Amendments`` would lengthen its header and change every stored digest.
+    """
+
+    removed: tuple[RemovedWorkload, ...]
+    links: tuple[WorkloadLink, ...]
+
+
 class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """All configuration changes since bootstrap. A field is None or empty if it is unchanged."""
 
@@ -89,21 +99,23 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """The API clients by name. Requires format 4.3 or later."""
     added_workloads: tuple[AddedWorkload, ...] = ()
     """The workloads that were discovered since the last fleet change. Requires format 4.4 or later."""
-    removed_workloads: tuple[RemovedWorkload, ...] = ()
+    removed_workloads: tuple[RemovedWorkload, ...] | _RemovalsAndLinks = ()
     """The services whose workloads were deleted since then. Requires format 4.4 or later."""
-    workload_links: tuple[WorkloadLink, ...] = ()
-    """The calls and moved ports that were found since then. Requires format 5.1 or later."""
 
     @property
     def workloads(self) -> WorkloadAmendments:
         """The workloads that were added and removed since the last fleet change."""
-        return WorkloadAmendments(self.added_workloads, self.removed_workloads, self.workload_links)
+        if isinstance(rest := self.removed_workloads, _RemovalsAndLinks):
+            return WorkloadAmendments(self.added_workloads, rest.removed, rest.links)
+        return WorkloadAmendments(self.added_workloads, rest)
 
     def with_workloads(self, workloads: WorkloadAmendments) -> "Amendments":
         """Return these amendments with another net result of the actuator's reports."""
         added, removed, links = workloads
         return msgspec.structs.replace(
-            self, added_workloads=added, removed_workloads=removed, workload_links=links
+            self,
+            added_workloads=added,
+            removed_workloads=_RemovalsAndLinks(removed, links) if links else removed,
         )
 
     def with_fleet(self, fleet: Manifest) -> "Amendments":

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig, amendments_of
 from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.watched_workloads import WorkloadAmendments
 from engine.core.codec import Malformed
 from engine.core.types import AddedWorkload, Digest, RemovedWorkload, WorkloadLink
 
@@ -75,17 +76,14 @@ def expand_epoch(stored: StoredEpoch, previous: Genesis | None) -> EpochConfig:
         return stored
     if not isinstance(previous, EpochConfig):
         raise Malformed("the first epoch's configuration is incomplete")
-    old = previous.amendments
+    old = previous.amendments.workloads
     links = _ChainAndLinks(stored.chain) if isinstance(stored.chain, bytes) else stored.chain
-    amendments = replace(
-        old,
-        workload_links=_changed(old.workload_links, links.dropped, links.appended),
-        added_workloads=_changed(old.added_workloads, stored.added_dropped, stored.added_appended),
-        removed_workloads=_changed(
-            old.removed_workloads, stored.removed_dropped, stored.removed_appended
-        ),
+    workloads = WorkloadAmendments(
+        _changed(old.added, stored.added_dropped, stored.added_appended),
+        _changed(old.removed, stored.removed_dropped, stored.removed_appended),
+        _changed(old.links, links.dropped, links.appended),
     )
-    begins = AmendedEpochStart(links.chain, amendments)
+    begins = AmendedEpochStart(links.chain, previous.amendments.with_workloads(workloads))
     return replace(previous, epoch=previous.epoch + 1, after=stored.after, begins=begins)
 
 
