@@ -738,11 +738,7 @@ def manifest_of(paths: DataPaths, fleet: Manifest | None = None) -> Manifest:
         return listed
     if fleet.host_watch:
         gone = {str(it.name) for it in listed.service} - {it.name for it in fleet.service}
-        listed = msgspec.structs.replace(
-            listed,
-            service=tuple(it for it in listed.service if it.name not in gone),
-            call=tuple(it for it in listed.call if gone.isdisjoint((it.caller, it.callee))),
-        )
+        listed = listed.without(gone)
     return merge_discovered_services(msgspec.structs.replace(listed, watch=fleet.watch), fleet)
 
 

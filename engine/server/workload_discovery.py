@@ -91,7 +91,7 @@ class WorkloadDiscovery:
             yield
             return
         wanted = with_bindings(fleet, settings).watch
-        if wanted != tuple(replace(it, deleted=()) for it in fleet.watch):
+        if wanted != tuple(replace(it, deleted=(), absent=()) for it in fleet.watch):
             # Only an admin's command may change which workloads can be added, or in which mode.
             log.warning("namespaces_not_applied", mend=f"{COMMAND} fleet set FILE")
             yield

@@ -58,6 +58,7 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
     A workload without a mode of its own is kept only where new workloads follow the policy too.
     Elsewhere it is discovered again in observe mode, so that deleting its settings ends its fixes.
     """
+    wanted = _with_host_history(wanted, before)
     automatic = {it.namespace for it in wanted.watch if it.follows_policy}
     namespaces = {it.namespace for it in wanted.watch}
     names = {str(it.name) for it in wanted.service}
@@ -74,7 +75,6 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
     declared = {(it.caller, it.callee) for it in wanted.call}
     old, new = before.host_watch, wanted.host_watch
     keeps_learned = old is not None and new is not None and old.bound == new.bound
-    wanted = _with_host_history(wanted, before)
     calls = tuple(
         it
         for it in before.call
@@ -88,7 +88,7 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
 
 
 def _with_host_history(wanted: Manifest, before: Manifest) -> Manifest:
-    """Return ``wanted`` with the moved ports, and with the workloads that the settings no longer list."""
+    """Return ``wanted`` with the moved ports and the deleted tables, and without the removed services."""
     old, new = before.host_watch, wanted.host_watch
     if old is None or new is None:
         return wanted
@@ -97,13 +97,10 @@ def _with_host_history(wanted: Manifest, before: Manifest) -> Manifest:
     deleted = tuple(it for it in dict.fromkeys((*old.deleted, *earlier)) if it not in listed)
     moved = {it.name: it.moved_port for it in before.service}
     replace = msgspec.structs.replace
-    return replace(
-        wanted,
-        service=tuple(replace(it, moved_port=moved.get(it.name)) for it in wanted.service),
-        watch=tuple(
-            replace(it, deleted=deleted[-MAX_DELETED:]) if it is new else it for it in wanted.watch
-        ),
-    )
+    services = tuple(replace(it, moved_port=moved.get(it.name)) for it in wanted.service)
+    absent = {str(it.name): it.workload for it in services if it.workload in old.absent}
+    watch = replace(new, deleted=deleted[-MAX_DELETED:], absent=tuple(sorted(absent.values())))
+    return replace(wanted, service=services).without(absent).with_host_watch(watch)
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:

@@ -177,6 +177,8 @@ class WatchedNamespace(ManifestSection, frozen=True):
     """Whether the policy applies to a new workload. Otherwise it starts in observe mode."""
     deleted: tuple[str, ...] = ()
     """The workloads that an admin deleted from the settings. They do not join again."""
+    absent: tuple[str, ...] = ()
+    """The workloads that the settings list, but that were removed from the host."""
 
 
 class Manifest(ManifestSection, frozen=True):
@@ -224,7 +226,7 @@ class Manifest(ManifestSection, frozen=True):
     def has_host_workloads(self) -> bool:
         """Whether the manifest has a field of ``[discovery]``, which needs ledger format 5.1."""
         return (
-            any(it.deleted or it.namespace == HOST_NAMESPACE for it in self.watch)
+            any(it.deleted or it.absent or it.namespace == HOST_NAMESPACE for it in self.watch)
             or any(it.found or it.moved_port for it in self.service)
             or any(it.learned for it in self.call)
         )
@@ -264,6 +266,18 @@ class Manifest(ManifestSection, frozen=True):
         """This manifest without its autonomy settings, which do not affect monitoring."""
         services = tuple(msgspec.structs.replace(spec, may={}) for spec in self.service)
         return msgspec.structs.replace(self, service=services, earns_trust=False)
+
+    def with_host_watch(self, watch: WatchedNamespace) -> "Manifest":
+        """Return this manifest with another entry for the ``[discovery]`` settings."""
+        return msgspec.structs.replace(self, watch=(*self.namespaces, watch))
+
+    def without(self, names: Collection[str]) -> "Manifest":
+        """Return this manifest without the named services and their calls."""
+        return msgspec.structs.replace(
+            self,
+            service=tuple(it for it in self.service if it.name not in names),
+            call=tuple(it for it in self.call if it.caller not in names and it.callee not in names),
+        )
 
     def spec(self, name: str) -> ServiceSpec | None:
         """Return the service called ``name``, or None."""

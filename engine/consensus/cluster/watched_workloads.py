@@ -180,8 +180,17 @@ def with_workloads(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
     if not services:
         return fleet  # A fleet cannot be empty.
     calls = tuple(it for it in fleet.call if gone.isdisjoint((it.caller, it.callee)))
-    fleet = msgspec.structs.replace(fleet, service=tuple(services.values()), call=calls)
-    return _with_links(fleet, changes.links) if fleet.host_watch else fleet
+    after = msgspec.structs.replace(fleet, service=tuple(services.values()), call=calls)
+    if (host := fleet.host_watch) is None:
+        return after
+    listed = {
+        *host.absent,
+        *(it.workload for it in fleet.service if it.is_on_host and not it.found),
+    }
+    absent = tuple(sorted(listed - {it.workload for it in after.service}))
+    return _with_links(
+        after.with_host_watch(msgspec.structs.replace(host, absent=absent)), changes.links
+    )
 
 
 def _with_links(fleet: Manifest, links: Iterable[WorkloadLink]) -> Manifest:

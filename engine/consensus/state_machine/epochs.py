@@ -43,6 +43,7 @@ from engine.core.types import (
     DeviceEnrolled,
     FleetEdited,
     FleetReplaced,
+    HostWorkload,
     InvitationAccepted,
     InvitationExpired,
     JoinTokenCreated,
@@ -116,6 +117,9 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
     # The evidence was against the old key. The new key has not signed anything yet.
     docket.convicted -= set(successors)
     docket.author = AuthorId("")
+    if before.fleet.watch and before.catalogue.allows(HostWorkload):
+        # The epoch's last entries are empty. A replay up to an earlier one would miss what follows.
+        docket.sequence_number = charter.after
     docket.tell("epoch", note=f"epoch {charter.epoch}: {words}")
     _forget_reports(docket, successors)
     _close_deleted_workloads(docket, before.fleet)

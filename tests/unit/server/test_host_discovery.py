@@ -358,3 +358,15 @@ async def test_the_fingerprint_shows_a_port_and_a_process_that_lasts(port):
 
     assert port in first.ports
     assert pid in second.leaders - first.leaders
+
+
+async def test_applying_the_settings_does_not_bring_a_removed_service_back(host):
+    host.delete("db")
+    await host.after()
+
+    assert not host.configure(WEB + DB)
+    host.configure(f'exclude = ["other"]\n{WEB}{DB}')
+    assert host.fleet.spec("db") is None
+    host.start("db")
+    assert "db" in await host.after()
+    assert not host.fleet.host_watch.absent

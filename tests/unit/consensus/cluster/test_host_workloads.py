@@ -68,7 +68,6 @@ def end_epoch(harness):
     """Begin the next epoch at a later entry than this one, although the harness skips the entries."""
     changes = harness.council.changes
     changes.first = harness.genesis.after + 1
-    harness.council.sequence_number = changes.boundary
     harness.begin_epoch()
 
 
