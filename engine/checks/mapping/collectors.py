@@ -62,9 +62,11 @@ class MapCollector(Collector):
         earlier = [self._samples.popleft() for _ in range(len(self._samples))]
         current = SocketSample(context.services)
         readings, machine = self._reader.read(context.services, current, earlier, now_ms)
+        wanted = {(it.name, callee) for it in context.services for callee in it.calls}
+        declared = [it for it in self._declared if (it.caller, it.callee) in wanted]
         before = self._memory or self._file.load()
         self._memory = build_map(
-            readings, machine, Host(os.uname().nodename), self._declared, before, now_ms
+            readings, machine, Host(os.uname().nodename), declared, before, now_ms
         )
         system_map = self._memory.system_map
         calls = [it for it in system_map.connections if not is_external(it.callee)]

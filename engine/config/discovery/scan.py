@@ -249,8 +249,11 @@ async def _map_services(
     from engine.config.discovery.targets import read_states, service_target
 
     states = await read_states([it for it in services if it.pid])
-    targets = tuple(service_target(it, states.get(it.name), ()) for it in services)
     calls = infer_calls(services, {})
+    targets = tuple(
+        service_target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
+        for it in services
+    )
     known = known_connections((it.caller, it.callee, it.known_by) for it in calls)
     healthy, (system_map, health) = await asyncio.gather(
         with_health(services), run_in_daemon_thread(lambda: map_once(targets, known, sites))
