@@ -284,7 +284,8 @@ def _offer_accounts(args: argparse.Namespace, found: "ScanResult") -> None:
 
 
 def _print_lines(*lines: str) -> None:
-    print(*lines, sep="\n", flush=True)
+    if lines:
+        print(*lines, sep="\n", flush=True)
 
 
 async def discovery_scope(
@@ -500,8 +501,7 @@ def add_to_settings(
         whole += known_problems_text(added, int(time.time()), is_first=False)
         validate_settings_text(whole, args.file)
         write_settings_text(args.file, whole)
-        if lines := known_problem_lines(added):
-            _print_lines(*lines)
+        _print_lines(*known_problem_lines(added))
     else:
         _print_lines(f"{args.file} was not changed. Use --yes to add the new entries")
 

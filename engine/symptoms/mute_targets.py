@@ -31,6 +31,8 @@ def finding_target(finding: TrackedFinding) -> str:
         return warning_target(found.check, found.service, key)
     if found.object.kind == "route":
         key += f"{finding.site} {found.object.name}"  # Another failing route is another failure.
+    if finding.is_site_outage:
+        key += f" {found.value}"  # So is another status of a site.
     return MuteKind.FINDING.target(f"{found.check}/{found.service}/{short_id(key)}")
 
 

@@ -7,7 +7,7 @@ from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
-OWN_STATUSES = frozenset({403, 404, 500})
+OWN_STATUSES = frozenset(range(300, 501))
 """The failures that show a running service, as opposed to a proxy that cannot reach it."""
 
 

@@ -19,7 +19,8 @@ DEFAULT_PORTS = {
 _HOST = r"(\[[\da-f:]{2,39}\]|[a-z\d][\w.-]{0,252})(?::(\d{1,5}))?"
 # Everything up to the last "@" may be a password, even if it contains a slash or a quote.
 _URL = re.compile(
-    rf"\b([a-z\d]{{2,12}})(?:\+\w+)?://(?:\S*@)?{_HOST}(?!\S*@)(?=$|[/?\s\"',;])", re.IGNORECASE
+    rf"\b([a-z\d]{{2,12}})(?:\+\w+)?://(?:[^\s?;&]*@)?{_HOST}(?!\S*@)(?=$|[/?\s\"',;])",
+    re.IGNORECASE,
 )
 _SETTING = re.compile(
     rf"(?:export )?[\"']?([\w.-]*?)(host(?:name)?|server|addr(?:ess)?|endpoint|port)[\"']?\s*[=:]\s*[\"']?{_HOST}[\"']?[,;]?",

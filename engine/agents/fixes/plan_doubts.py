@@ -28,6 +28,7 @@ from engine.symptoms.new_errors import new_errors
 from engine.symptoms.traffic_suspects import GATEWAY_STATUSES, RECENT_MS, traffic_suspects
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
+from engine.topology.health import Availability
 
 _SYMPTOM_KINDS = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW})
 _OWN_SIGNALS = frozenset(
@@ -140,13 +141,24 @@ def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> Res
     own = [it for it in down if it.service == service]
     if not own:
         return None
-    if all(it.recorded.value in (403, 404) for it in own):
+    if all(300 <= it.recorded.value < 500 for it in own):
         why = f"it responds, and answers {own[0].site} with HTTP {own[0].recorded.value}"
         step = f"check the files, permissions and access rules of {own[0].site}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
     served = {it.name for it in window.checks.sites.values() if service in (it.proxy, *it.callees)}
-    if served - {it.site for it in down} and all(it.recorded.value for it in own):
-        why = "its other sites are not reported as down"
+    health = window.checks.site_health(now_ms)
+    others = served - {it.site for it in down}
+    is_serving = any(it.name in others and it.state is Availability.UP for it in health.values())
+    is_accepting = window.checks.sockets(service, now_ms).listens and not (
+        window.keeps_waiting(service, now_ms) or window.bad_answers(service, 0, now_ms)
+    )
+    if is_accepting and all(it.recorded.value == 503 for it in own):
+        why = "it is listening, and HTTP 503 may be a maintenance page"
+        return RestartDoubt(
+            BLAMED_BY_ELIMINATION, why, f"check whether {own[0].site} is in maintenance"
+        )
+    if is_serving:
+        why = "it still serves other sites"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"check the error log of {own[0].site}")
     return None
 

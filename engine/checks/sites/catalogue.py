@@ -9,13 +9,22 @@ SITE_DOWN = Check(
     title="A site is down",
     why="Its visitors get an error or no response.",
     condition=(
-        "Critical if its probes have got no response or a server error for 5 s, or status 403 or 404 "
+        "Critical if its probes have got no response or a server error for 5 s, or a refusal or a redirect loop "
         "for a page that worked before. Information if the site has never worked."
     ),
     unit="",
     permission="root, or the user of the proxy",
     role=CheckRole.SYMPTOM,
     restart_helps=True,
+)
+SITE_REMOVED = Check(
+    id="site.removed",
+    title="A site has left its proxy's configuration",
+    why="If that was not intended, its visitors get another site or an error.",
+    condition="A warning for one day, from 30 s after a site that had worked has left the map.",
+    unit="",
+    role=CheckRole.SYMPTOM,
+    opens_incident=False,
 )
 PORT_UNRESPONSIVE = Check(
     id="port.unresponsive",
@@ -31,4 +40,4 @@ PORT_UNRESPONSIVE = Check(
     fault=FaultKind.HANG,
     restart_helps=True,
 )
-CHECKS = (SITE_DOWN, PORT_UNRESPONSIVE, UNRESPONSIVE)
+CHECKS = (SITE_DOWN, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE)

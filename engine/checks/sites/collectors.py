@@ -20,8 +20,14 @@ from engine.checks.collector import (
 from engine.checks.datastores.read.processes import network_of
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus
-from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN
-from engine.checks.sites.findings import deciding_page, port_finding, site_finding, site_health
+from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
+from engine.checks.sites.findings import (
+    failing_page,
+    port_finding,
+    removal_findings,
+    site_finding,
+    site_health,
+)
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult, Uptime
 from engine.checks.sites.read.probes import TIMEOUT_S, probe_page, probe_port
 from engine.checks.sites.settings import SiteConfig
@@ -55,7 +61,7 @@ class SiteCollector(Collector):
     """Runs each probe in a thread of its own, so that a site that hangs delays no other."""
 
     name = "sites"
-    checks = (SITE_DOWN.id, PORT_UNRESPONSIVE.id)
+    checks = (SITE_DOWN.id, SITE_REMOVED.id, PORT_UNRESPONSIVE.id)
     interval_s, deep_interval_s = 2.0, 1.0
     timeout_s = 3 * TIMEOUT_S
 
@@ -120,10 +126,20 @@ class SiteCollector(Collector):
         """Take the targets from a new map, and forget those that have left it."""
         self._map, memory = context.system_map, self._memory
         self._pages = {it: page_targets(it, self._settings) for it in self._map.sites}
-        ports = port_targets(self._map, [it.name for it in context.services if it.health_url])
+        checked = [it.name for it in context.services if it.health_url]
+        checked += (name for pages in self._pages.values() for it in pages for name in it.callees)
+        # A backend whose site the user does not want probed is left alone.
+        checked += (name for it, pages in self._pages.items() if not pages for name in it.callees)
+        ports = port_targets(self._map, checked)
         self._targets = {it.key: it for pages in self._pages.values() for it in pages}
         self._targets |= {it.key: it for it in ports}
-        memory.probes = {it: memory.probes.get(it) or ProbeHistory() for it in self._targets}
+        memory.follow(self._targets, context.now_ms)
+        for site in self._pages:
+            # Another name or path must not turn an outage into a problem that was always there.
+            earlier = [memory.worked.pop(it, 0) for it in (site.name, *site.host_names)]
+            histories = [it for _, it in self._histories(site)]
+            if any(earlier) and histories and not any(it.has_worked for it in histories):
+                histories[0].has_worked = True
         memory.uptime = {it.name: memory.uptime.get(it.name) or Uptime() for it in self._pages}
         self._events = {key: it for key, it in self._events.items() if key in self._targets}
         self._traces = {it.name: self._traces.get(it.name, 0) for it in self._map.services}
@@ -136,7 +152,8 @@ class SiteCollector(Collector):
         self._started_ms = self._started_ms or now_ms
         is_starting = 0 <= now_ms - self._started_ms < START_MS
         traced_until_s = time.monotonic() + 8 * TRACE_S
-        for key, history in sorted(self._memory.probes.items(), key=lambda it: it[1].probed_ms):
+        for key in sorted(self._targets, key=lambda it: self._memory.probes[it].probed_ms):
+            history = self._memory.probes[key]
             target, age_ms = self._targets[key], now_ms - history.probed_ms
             processes = [pids.get(it) for it in (target.server, *target.callees)]
             own, symptoms = events = (target, processes), self._symptoms(target, context)
@@ -197,8 +214,10 @@ class SiteCollector(Collector):
     ) -> None:
         try:
             pid = next(filter(network_of, pids), 0)
-            if not pid:
-                # Another program may have the port by now, or it was in the container's network.
+            if pid:
+                history.is_on_host = network_of(pid) == network_of("self")
+            # On the host, the server may have been started outside its manager.
+            if not (pid or history.is_on_host):
                 result = ProbeResult(
                     f"{target.server} is not running", is_failure=True, is_connected=False
                 )
@@ -234,6 +253,8 @@ class SiteCollector(Collector):
 
     def _health(self, site: Site, now_ms: int) -> SiteHealth:
         health, uptime = site_health(site, self._histories(site)), self._memory.uptime[site.name]
+        if health.has_worked:
+            self._memory.worked[site.name] = now_ms
         if site.proxy in self._denied:
             health = SiteHealth(site.name, detail="only root can probe it")
         if health.state is not Availability.UNKNOWN:
@@ -248,10 +269,13 @@ class SiteCollector(Collector):
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
     ) -> Iterator[CheckFinding]:
         for page, history in filter(
-            None, (deciding_page(self._histories(it)) for it in self._pages)
+            None, (failing_page(self._histories(it)) for it in self._pages)
         ):
             if history.is_down and history.result:
                 yield site_finding(page, history, history.result, once=context.once)
+        yield from removal_findings(
+            self._memory.worked, {it.name for it in self._pages}, context.now_ms
+        )
         for key, target in self._targets.items():
             history = self._memory.probes[key]
             if (

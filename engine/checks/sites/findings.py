@@ -1,32 +1,56 @@
 """Turns the histories of probes into findings, and into the health of sites. No I/O."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN
+from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
 from engine.checks.sites.history import ProbeHistory, ProbeResult
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site
 
+REMOVED_AFTER_MS, REMOVED_UNTIL_MS = 30_000, 86_400_000
 Page = tuple[PageTarget, ProbeHistory]
 
 
-def deciding_page(pages: Sequence[Page]) -> Page | None:
+def failing_page(pages: Sequence[Page]) -> Page | None:
+    """Return the page whose failure matters most: a new one, and an error before a refusal."""
+    down = (it for it in pages if it[1].is_down)
+    return max(
+        down,
+        key=lambda it: (it[1].has_worked, bool(it[1].result and it[1].result.is_failure)),
+        default=None,
+    )
+
+
+def _deciding_page(pages: Sequence[Page]) -> Page | None:
     """Return the page that shows the site's state: a new failure, else a success, else any other."""
+    if (failing := failing_page(pages)) and failing[1].has_worked:
+        return failing
+    served = (it for it in pages if it[1].result and it[1].result.is_complete)
+    return next(served, failing) or next((it for it in pages if it[1].result), None)
 
-    def rank(page: Page) -> tuple[bool, bool, bool]:
-        it = page[1]
-        return it.is_down and it.has_worked, bool(it.result and it.result.is_complete), it.is_down
 
-    return max((it for it in pages if it[1].result), key=rank, default=None)
+def removal_findings(
+    worked: Mapping[str, int], current: Collection[str], now_ms: int
+) -> Iterator[CheckFinding]:
+    """Yield a warning for each site that worked, and has recently left the map."""
+    for name, seen_ms in worked.items():
+        if name not in current and REMOVED_AFTER_MS <= now_ms - seen_ms < REMOVED_UNTIL_MS:
+            yield CheckFinding(
+                check=SITE_REMOVED.id,
+                severity=FindingSeverity.WARNING,
+                object=CheckedObject("site", name),
+                summary=f"{name} is no longer in the configuration of a monitored proxy, and is no longer probed.",
+                site=name,
+            )
 
 
 def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:
     """Return what the probes show about ``site``. A refused request shows no working application."""
-    page = deciding_page(pages)
+    page = _deciding_page(pages)
     if page is None or (result := page[1].result) is None:
         why = "not probed yet" if pages else "its probe is turned off"
         return SiteHealth(
@@ -56,12 +80,14 @@ def site_finding(
     """Describe a page that is down. The finding's service is the backend, if there is only one."""
     site, route = target.site, target.route
     # A proxy that looks for files refuses a request by itself.
-    is_passed_on = result.is_connected and not (result.is_missing and route and route.directory)
+    is_passed_on = result.is_connected and not (
+        result.status in (403, 404) and route and route.directory
+    )
     backends = [it for it in target.callees if is_passed_on and not is_external(it)]
     origin = ""
     if route is not None and route.upstreams and is_passed_on:
         names = target.callees or map(str, route.upstreams)
-        origin = f"; {site.proxy} passes it to {', '.join(names)}"
+        origin = f"; {site.proxy} routes it to {', '.join(names)}"
         origin += ", where no known service listens" if target.has_no_backend else ""
     elif route is not None and route.directory and result.is_connected:
         origin = f"; {site.proxy} serves it from {route.directory}"

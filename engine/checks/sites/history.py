@@ -1,5 +1,6 @@
 """Decides from a probe's results whether its target is down, and when to probe again. No I/O."""
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 import msgspec
@@ -13,6 +14,7 @@ MIN_RESULTS = 2
 MAX_GAP_MS = 120_000
 """A longer time between two updates was not monitored."""
 HOUR_MS = 3_600_000
+MAX_DEPARTED, DEPARTED_KEPT_MS = 256, 7 * 24 * HOUR_MS
 
 
 class ProbeResult(NamedTuple):
@@ -43,6 +45,8 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     contrary: int = 0
     """The number of results in a row that contradict the state."""
     contrary_since_ms: int = 0
+    is_on_host: bool = False
+    """Whether the server last ran in this machine's own network, and not in a container's."""
 
     def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
         """Record a result.
@@ -54,6 +58,9 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
             is_proof: Whether a success comes from the target, and not from a default site.
         """
         fails = result.is_failure or (result.is_missing and self.was_complete)
+        if self.is_down and self.was_complete and not (fails or result.is_complete):
+            self.probed_ms, self.contrary = now_ms, 0
+            return  # A refusal, such as a rate limit, shows no recovery.
         if not self.probed_ms:
             self.is_down, self.since_ms = fails, now_ms
         if not self.contrary or not 0 <= now_ms - self.probed_ms <= MAX_GAP_MS:
@@ -81,6 +88,10 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
         is_new = now_ms - self.since_ms < NEW_OUTAGE_MS
         if self.is_known_problem:
             return INTERVAL_MS if is_new else KNOWN_PROBLEM_INTERVAL_MS
+        if self.is_down and self.result and self.result.is_missing:
+            return (
+                DOWN_INTERVAL_MS if is_new else INTERVAL_MS
+            )  # Many refusals can get a client banned.
         return (RETRY_MS if is_new else DOWN_INTERVAL_MS) if self.is_down else INTERVAL_MS
 
 
@@ -110,3 +121,17 @@ class ProbeMemory(msgspec.Struct, omit_defaults=True):
 
     probes: dict[str, ProbeHistory] = {}
     uptime: dict[str, Uptime] = {}
+    worked: dict[str, int] = {}
+    """For each site that has worked, when it was last on the map."""
+
+    def follow(self, keys: Collection[str], now_ms: int) -> None:
+        """Keep a history for each of ``keys``, and for a while for those that have left the map."""
+        gone = (
+            it
+            for it in self.probes.items()
+            if it[0] not in keys and now_ms - it[1].probed_ms < DEPARTED_KEPT_MS
+        )
+        kept = sorted(gone, key=lambda it: -it[1].probed_ms)[:MAX_DEPARTED]
+        self.probes = dict(kept) | {it: self.probes.get(it) or ProbeHistory() for it in keys}
+        names = (it for it in self.worked.items() if now_ms - it[1] < DEPARTED_KEPT_MS)
+        self.worked = dict(sorted(names, key=lambda it: -it[1])[: len(keys) + MAX_DEPARTED])

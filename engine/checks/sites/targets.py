@@ -1,5 +1,6 @@
 """Decides what to probe on a map. Paths come from configuration, never from visitors. No I/O."""
 
+import re
 from collections.abc import Collection, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
@@ -12,8 +13,13 @@ from engine.topology.proxy.model import Address, RouteKind
 GREETING_PORTS = frozenset({21, 24, 25, 110, 143, 587})
 """FTP, LMTP, SMTP, POP3 and IMAP, whose servers speak first."""
 FIRST_EPHEMERAL_PORT = 32_768
-_COUNTED_PORTS = frozenset({22, 3306, 5005, 5900, 5901, 9229})
+_COUNTED_PORTS = frozenset({22, 2222, 3306, 5005, 5678, 5900, 5901, 9229})
 """SSH, MySQL, VNC and debuggers, which count or mind a connection without a handshake."""
+_ANCHORED_PREFIX = re.compile(r"~\*? \^(/[\w/-]+)")
+_ACTION = re.compile(
+    r"(?i)hook|deploy|build|cron|trigger|callback|notify|logout|purge|flush|clear|reset|restart"
+    r"|reload|update|sync|backup|delete|shutdown|well-known|\b(?:run|pull|ping|stop|start)\b"
+)
 
 
 class PageTarget(NamedTuple):
@@ -73,11 +79,19 @@ def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]
     front = _route_of(site, "/")
     found = {front.upstreams if front else (): PageTarget(site, "/", front)}
     for route in sorted(site.routes, key=lambda it: len(it.path)):
-        # Beside an application, a path without a final slash may be a single action, such as a hook.
-        is_prefix = route.path.endswith("/") or not any(found)
-        if route.upstreams and route.path.startswith("/") and is_prefix:
-            found.setdefault(route.upstreams, PageTarget(site, route.path, route))
+        if route.upstreams and (
+            path := _entry_path(route.path, has_front=bool(front and front.upstreams))
+        ):
+            found.setdefault(route.upstreams, PageTarget(site, path, route))
     return list({it.path: it for it in found.values()}.values())[:MAX_PATHS]
+
+
+def _entry_path(path: str, *, has_front: bool) -> str:
+    """Return the path at which an application is mounted, or "" if a GET there may be an action."""
+    if found := _ANCHORED_PREFIX.fullmatch(path):
+        path = found[1]
+    is_mount = path.endswith("/") or path == "/api" or (path.count("/") == 1 and not has_front)
+    return path if path.startswith("/") and is_mount and not _ACTION.search(path) else ""
 
 
 def _route_of(site: Site, path: str) -> Route | None:
@@ -87,14 +101,16 @@ def _route_of(site: Site, path: str) -> Route | None:
         return route
     # The index file of a directory may be a script, which a pattern passes to a backend.
     patterns = {
-        it.upstreams: it for it in site.routes if it.upstreams and not it.path.startswith("/")
+        it.upstreams: it
+        for it in site.routes
+        if it.upstreams and it.directory and not it.path.startswith("/")
     }
     return next(iter(patterns.values())) if len(patterns) == 1 else route
 
 
 def port_targets(system_map: SystemMap, checked: Collection[str]) -> Iterator[PortTarget]:
     """Yield the mail ports, and the first port of each service that has no other check."""
-    covered = {*checked, *(name for it in system_map.sites for name in (it.proxy, *it.callees))}
+    covered = {*checked, *(it.proxy for it in system_map.sites)}
     for service in system_map.services:
         if service.is_job or service.kind != "http":
             continue  # A data store has checks in its own protocol.

@@ -151,7 +151,7 @@ def test_an_awaited_external_dependency_is_a_finding_unless_it_may_be_another_no
 
 
 def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():
-    paths = ("/", "/api/", "/deploy", "~ \\.php$")
+    paths = ("/", "~ ^/api/", "/hooks/", "/publish", "~ \\.php$")
     locations = tuple(
         Location(it, RouteKind.UPSTREAM, (local(port),)) for port, it in enumerate(paths, 1)
     )
@@ -166,6 +166,7 @@ def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():
     ("lines", "expected"),
     [
         (["DATABASE_URL=postgresql+psycopg://me:12/s3@cret@db/app"], ["db:5432"]),
+        (["jdbc:postgresql://db/app?password=My@Secret.2024"], []),
         (["DB_HOST=db", "DB_PORT=6432", "PORT=80"], ["db:6432"]),
         (['cache = "/run/redis/redis.sock"'], ["unix:/run/redis/redis.sock"]),
         (["CORS_ORIGIN=http://localhost:3000", "# url = http://db", "PASSWORD=http://hunter2"], []),

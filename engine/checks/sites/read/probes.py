@@ -2,9 +2,9 @@
 
 import socket
 import time
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from http.client import HTTPException, HTTPResponse
-from urllib.parse import quote, urljoin, urlsplit
+from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
 from engine.checks.datastores.read.sockets import Endpoint, open_socket
 from engine.checks.sites.history import ProbeResult
@@ -16,12 +16,13 @@ from engine.checks.synthetic.read.http import (
     ended_at,
     failure_reason,
 )
+from engine.topology.model import Site
 from engine.topology.proxy.model import Address
 
 TIMEOUT_S = 10.0
 FIRST_GREETING_S = 1.0
 """How long a server on an unconventional port has to show that it greets its clients."""
-MAX_REDIRECTS, MAX_BODY_BYTES = 3, 1 << 20
+MAX_REDIRECTS, MAX_BODY_BYTES = 4, 1 << 20
 _GOODBYES = {b"220": b"QUIT\r\n", b"+OK": b"QUIT\r\n", b"* OK": b"a LOGOUT\r\n"}
 
 
@@ -33,68 +34,77 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
     Raises:
         PermissionError: The proxy's network namespace cannot be entered.
     """
-    began_s, url, visited = time.monotonic(), target.url, set[str]()
-    deadline_s, status = began_s + timeout_s, 0
-    while url not in visited and len(visited) <= MAX_REDIRECTS:
-        visited.add(url)
-        is_connected = False
-        try:
-            with (
-                _connect(target.site.address or Address(), network_pid, timeout_s) as plain,
-                ended_at(plain, deadline_s),
-            ):
-                if target.site.has_proxy_protocol:
-                    plain.sendall(b"PROXY UNKNOWN\r\n")
-                name = urlsplit(url).hostname
-                with (
-                    client_context(verify=False).wrap_socket(plain, server_hostname=name)
-                    if target.site.is_tls
-                    else plain as link
-                ):
-                    is_connected = True
-                    status, location = _get(link, url)
-        except PermissionError:
-            raise
-        except (OSError, HTTPException, ValueError) as error:
-            reason = (
-                f"no response in {timeout_s:g} s"
-                if time.monotonic() >= deadline_s
-                else failure_reason(error)
+    began_s, url, visited = time.monotonic(), urlsplit(target.url), list[SplitResult]()
+    deadline_s, has_cookies = began_s + timeout_s, False
+    while True:
+        visited.append(url)
+        response = _exchange(target.site, url, network_pid, deadline_s)
+        if isinstance(response, ProbeResult):
+            is_late = time.monotonic() >= deadline_s
+            return (
+                response._replace(detail=f"no response in {timeout_s:g} s") if is_late else response
             )
-            return ProbeResult(reason, is_failure=True, is_connected=is_connected)
-        with suppress(ValueError):
-            following, own = urlsplit(urljoin(url, location)), urlsplit(url)
-            is_same_site = following.scheme == own.scheme and following.hostname in (
-                own.hostname,
-                *target.site.host_names,
-            )
-            if 300 <= status < 400 and is_same_site and following.port in (None, own.port):
-                url = following.geturl()
+        has_cookies |= "Set-Cookie" in response.headers
+        following = _redirect(response, url, target.site)
+        if following is None or following in visited or len(visited) > MAX_REDIRECTS:
+            break
+        url = following
+    status, is_loop = response.status, following in visited and not has_cookies
     return ProbeResult(
-        f"HTTP {status}",
+        "a redirect loop" if is_loop else f"HTTP {status}",
         is_failure=status >= 500 and status != 501,
-        is_complete=status < 400,
-        is_missing=status in (403, 404),
+        is_complete=status < 400 and not is_loop,
+        is_missing=is_loop or status in (400, 403, 404, 421),
         status=status,
         latency_ms=round(1_000 * (time.monotonic() - began_s)),
     )
 
 
-def _get(link: socket.socket, url: str) -> tuple[int, str]:
-    """Return the status and the ``Location`` of the response to a GET request."""
-    parts = urlsplit(url)
-    path = quote((parts.path or "/") + (f"?{parts.query}" if parts.query else ""), URL_CHARACTERS)
-    link.sendall(
-        f"GET {path} HTTP/1.1\r\nHost: {parts.netloc.rpartition('@')[2]}\r\nUser-Agent: {USER_AGENT}\r\n"
-        "Accept: text/html,*/*\r\nAccept-Encoding: gzip\r\nConnection: close\r\n\r\n".encode()
+def _redirect(response: HTTPResponse, url: SplitResult, site: Site) -> SplitResult | None:
+    """Return where a response redirects to, if that is on the same site."""
+    with suppress(ValueError):
+        if 300 <= response.status < 400 and (location := response.headers.get("Location")):
+            to = urlsplit(urljoin(url.geturl(), location))
+            is_own = to.hostname in (url.hostname, *site.host_names) and to.port in (None, url.port)
+            return to if is_own and to.scheme in (url.scheme, "https") else None
+    return None
+
+
+def _exchange(
+    site: Site, url: SplitResult, network_pid: int, deadline_s: float
+) -> HTTPResponse | ProbeResult:
+    """Send one GET request, and return the response or the failure."""
+    path = quote((url.path or "/") + (f"?{url.query}" if url.query else ""), URL_CHARACTERS)
+    # A site that demands HTTPS but serves only HTTP is behind a CDN, which sends this header.
+    forwarded = "X-Forwarded-Proto: https\r\n" if url.scheme == "https" and not site.is_tls else ""
+    request = (
+        f"GET {path} HTTP/1.1\r\nHost: {url.netloc.rpartition('@')[2]}\r\nUser-Agent: {USER_AGENT}\r\n"
+        f"{forwarded}Accept: text/html,*/*\r\nAccept-Encoding: gzip\r\nConnection: close\r\n\r\n"
     )
-    with HTTPResponse(link) as response:
-        response.begin()
-        # A server logs an error if its client leaves early, but a stream has no end.
-        with suppress(OSError, HTTPException):
-            link.settimeout(1)
-            response.read(MAX_BODY_BYTES)
-        return response.status, response.headers.get("Location", "")
+    is_connected, left_s = False, max(0.001, deadline_s - time.monotonic())
+    try:
+        with ExitStack() as stack:
+            link = stack.enter_context(_connect(site.address or Address(), network_pid, left_s))
+            stack.enter_context(ended_at(link, deadline_s))
+            if site.has_proxy_protocol:
+                link.sendall(b"PROXY UNKNOWN\r\n")
+            if site.is_tls:
+                link = stack.enter_context(
+                    client_context(verify=False).wrap_socket(link, server_hostname=url.hostname)
+                )
+            is_connected = True
+            link.sendall(request.encode())
+            response = stack.enter_context(HTTPResponse(link))
+            response.begin()
+            # A server logs an error if its client leaves early, but a stream has no end.
+            with suppress(OSError, HTTPException):
+                link.settimeout(1)
+                response.read(MAX_BODY_BYTES)
+    except PermissionError:
+        raise
+    except (OSError, HTTPException, ValueError) as error:
+        return ProbeResult(failure_reason(error), is_failure=True, is_connected=is_connected)
+    return response
 
 
 def probe_port(

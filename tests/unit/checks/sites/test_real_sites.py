@@ -34,7 +34,7 @@ store = socket.socket(socket.AF_UNIX); store.connect("store.sock")
 class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_): pass
     def do_GET(self):
-        self.send_response(302 if self.path == "/" else 500 if os.path.exists("broken") else 200)
+        self.send_response(302 if self.path == "/" else int(open("broken").read() or 500) if os.path.exists("broken") else 200)
         self.send_header("Location", "/start"); self.end_headers()
 server = socketserver.UnixStreamServer(os.path.abspath("app.sock"), Handler)
 print(flush=True); server.serve_forever()
@@ -139,7 +139,7 @@ def test_a_failure_behind_a_redirect_names_the_site_and_its_backend_until_it_rec
 
     assert (found.service, found.summary) == (
         "app",
-        "app.test is down (GET /: HTTP 500; nginx passes it to app).",
+        "app.test is down (GET /: HTTP 500; nginx routes it to app).",
     )
     (server.directory / "broken").unlink()
     wait_until(lambda: not server.critical())
@@ -195,3 +195,35 @@ def test_a_server_that_accepts_connections_but_no_longer_greets_is_reported(serv
     [found] = wait_until(server.critical)
 
     assert (found.check, found.service) == ("port.unresponsive", "mail")
+
+
+def test_neither_a_refusal_nor_another_path_ends_an_outage(server):
+    (server.directory / "broken").touch()
+    wait_until(server.critical)
+    (server.directory / "broken").write_text("429")
+    wait_until(
+        lambda: server.critical() and (server.directory / "access").read_text().count('" 429 ') > 3
+    )
+
+    (server.directory / "broken").write_text("500")
+    server.restart_monitor([SiteConfig("app.test", ("/health",))])
+    assert "/health" in wait_until(server.critical)[0].summary
+
+
+def test_a_new_redirect_loop_is_an_outage(server):
+    (server.directory / "broken").write_text("301")
+
+    assert "a redirect loop" in wait_until(server.critical)[0].summary
+
+
+def test_a_site_that_leaves_the_configuration_is_a_warning(server):
+    conf = server.directory / "conf"
+    conf.write_text(conf.read_text().replace("server_name files.test;", ""))
+
+    wait_until(
+        lambda: (
+            not server.critical()
+            and ("site.removed", "files.test")
+            in [(it.check, it.site) for it in server.result.findings]
+        )
+    )
