@@ -15,6 +15,7 @@ from engine.config.workload_changes import REMOVE_AFTER_S, reports_for
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.core.types import (
+    MAX_ITEMS,
     MAX_TEXT,
     AddedWorkload,
     HostWorkload,
@@ -199,11 +200,13 @@ def _names(service: DiscoveredService, workload: str) -> Iterator[str]:
 def _details(service: DiscoveredService) -> HostWorkload:
     # The ledger is copied and kept for good, so it gets no URL that may hold a token.
     is_public = len(service.health) <= MAX_TEXT and {"?", "@"}.isdisjoint(service.health)
+    formats = {service.log: service.log_format}
+    logs = [it for it in formats if 0 < len(it) <= MAX_TEXT and it.isprintable()][:MAX_ITEMS]
     return HostWorkload(
         msgspec.json.encode(dict(service.resource)).decode(),
         service.health if is_public else "",
-        service.log if len(service.log) <= MAX_TEXT and service.log.isprintable() else "",
-        service.log_format == "json",
+        tuple(it for it in logs if formats[it] != "json"),
+        tuple(it for it in logs if formats[it] == "json"),
         service.job,
     )
 

@@ -115,8 +115,14 @@ def objection_to_report(report: WorkloadsChanged, so_far: WorkloadAmendments) ->
         for it in report.added
     ):
         return "a workload has an invalid name, kind or hash"
-    found = (it.found for it in report.added if it.found)
-    texts = (text for it in found for text in (it.resource, it.health, it.log, it.replaces))
+    found = [it.found for it in report.added if it.found]
+    if any(len(it.logs + it.json_logs) > MAX_ITEMS for it in found):
+        return f"a workload can have at most {MAX_ITEMS} logs"
+    texts = (
+        text
+        for it in found
+        for text in (it.resource, it.health, *it.logs, *it.json_logs, it.replaces)
+    )
     if any(len(it) > MAX_TEXT for it in texts) or not all(map(_is_valid_link, report.links)):
         return "a workload has an invalid resource, call or port"
     if is_about_host(report) and len(encode(report)) > MAX_REPORT_BYTES:

@@ -12,10 +12,10 @@ class HostWorkload(Grown, frozen=True):
     """The unit, container or program, as JSON. It never contains a command."""
     health: str = ""
     """The URL of the health check."""
-    log: str = ""
-    """The path of the log file."""
-    is_json_log: bool = False
-    """Whether the log file has one JSON object in each line."""
+    logs: tuple[str, ...] = ()
+    """The paths of the log files with plain text."""
+    json_logs: tuple[str, ...] = ()
+    """The paths of the log files with one JSON object in each line."""
     is_job: bool = False
     """Whether the service runs to completion."""
     replaces: str = ""

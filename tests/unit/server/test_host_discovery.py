@@ -159,10 +159,12 @@ async def port():
 async def test_a_new_unit_joins_in_observe_mode_with_one_notice_and_no_page(host, tmp_path):
     await host.after(3)
     host.start("crm")
+    host.listed["crm"] = replace(host.listed["crm"], log="/var/log/crm.log")
 
     assert "crm" in await host.after()
     assert host.fleet.spec("crm").mode("restart-service") is Policy.OBSERVE
     assert host.effective.resources["crm"].unit == "crm.service"
+    assert [(it.path, it.format) for it in host.effective.log] == [("/var/log/crm.log", "plain")]
     async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, fleet_notices=host.notices.recent(0))
         it.restart(*CHANNELS)
@@ -282,7 +284,7 @@ async def test_calls_join_without_a_notice_and_leave_with_their_service(host):
     [
         {"type": "command", "status": ["/bin/true"], "restart": ["/bin/true"]},
         {"type": "systemd", "unit": "crm", "release_link": "/srv/current"},
-        {"type": "supervisord", "socket": "/home/other/s.sock", "program": "crm"},
+        {"type": "supervisord", "socket": "/srv/other/s.sock", "program": "crm"},
     ],
 )
 def test_a_reported_resource_has_no_commands_and_stays_in_the_scope(host, resource):
