@@ -200,7 +200,7 @@ def _names(service: DiscoveredService, workload: str) -> Iterator[str]:
 def _details(service: DiscoveredService) -> HostWorkload:
     # The ledger is copied and kept for good, so it gets no URL that may hold a token.
     is_public = len(service.health) <= MAX_TEXT and {"?", "@"}.isdisjoint(service.health)
-    formats = {service.log: service.log_format}
+    formats = {service.log: service.log_format} | {it.path: it.format for it in service.logs}
     logs = [it for it in formats if 0 < len(it) <= MAX_TEXT and it.isprintable()][:MAX_ITEMS]
     return HostWorkload(
         msgspec.json.encode(dict(service.resource)).decode(),
