@@ -67,3 +67,9 @@ def awaits_site_probe(window: SlidingWindow, failing: Collection[ServiceName], n
         return False
     serving = with_dependencies({ServiceName(it.proxy) for it in sites}, window.manifest)
     return not serving.isdisjoint(failing)
+
+
+def services_of_failing_sites(window: SlidingWindow, now_ms: int) -> set[ServiceName]:
+    """Return the services of the sites that are down, unless that is all sites, which locates nothing."""
+    down = {it.site: it.service for it in window.checks.critical(now_ms) if it.is_site_outage}
+    return set(down.values()) if window.checks.sites.keys() - down.keys() else set()

@@ -45,20 +45,21 @@ def mentioned_addresses(lines: Iterable[str]) -> frozenset[Address]:
 def _addresses(lines: Iterable[str]) -> Iterator[Address]:
     hosts: dict[str, str] = {}
     ports: dict[str, int] = {}
+    section = 0
     for line in lines:
+        section += line.startswith("[") or line.endswith((":", "{"))
         for scheme, host, port in _URL.findall(line):
             yield _address(host, int(port or DEFAULT_PORTS.get(scheme.lower(), 0)))
         yield from (Address(path=it) for it in _SOCKET.findall(line))
         if found := _SETTING.fullmatch(line):
             prefix, key, value, port = found.groups()
+            prefix = prefix or str(section)  # A bare "host" belongs to the "port" of its section.
             if key.lower() == "port" or value.isdecimal():
                 ports[prefix] = int(value[:5]) if value.isdecimal() else 0
             elif port:
                 yield _address(value, int(port))
-            elif prefix:
-                hosts[prefix] = value
             else:
-                yield _address(value, 0)  # The keys of different sections cannot be paired.
+                hosts[prefix] = value
     yield from (_address(host, ports.get(prefix, 0)) for prefix, host in hosts.items())
 
 

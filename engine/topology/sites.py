@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
+from msgspec.structs import replace
+
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Omission, Route, Site
 from engine.topology.proxy.model import Address, Binding, RouteKind, VirtualHost
@@ -104,10 +106,19 @@ def _routes(
 
 
 def outermost(sites: Sequence[Site]) -> Iterable[Site]:
-    """Return ``sites`` without those that a server behind another site's proxy only repeats."""
+    """Return ``sites``, with each one that is behind another site's proxy merged into that site."""
     inner = {name for it in sites for name in it.callees if name != it.proxy}
+    repeated = {
+        (it.proxy, name): it for it in sites if it.proxy in inner for name in it.host_names or ("",)
+    }
     found: dict[str, Site] = {}
-    for it in sorted(sites, key=lambda it: it.proxy in inner):
-        if it.host_names or it.proxy not in inner:
-            found.setdefault(it.name, it)
+    for site in sorted(sites, key=lambda it: it.proxy in inner):
+        behind = (
+            repeated.get((it, site.name)) or repeated.get((it, ""))
+            for it in site.callees
+            if it != site.proxy
+        )
+        further = (route for it in behind if it for route in it.routes if route.callees)
+        if site.host_names or site.proxy not in inner:
+            found.setdefault(site.name, replace(site, routes=(*site.routes, *further)[:MAX_ROUTES]))
     return found.values()

@@ -30,6 +30,7 @@ from engine.symptoms.change_suspects import requested_undo_signals, sharing_susp
 from engine.symptoms.finding_anomalies import VISITORS
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
+from engine.symptoms.site_outages import services_behind
 from engine.symptoms.sustained_anomalies import onsets_ms
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 
@@ -117,6 +118,7 @@ class SymptomAttributor:
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
+            explained |= self._logs_of_own_sites(incident, anomalies)
             explained -= self.findings.other_sites(incident, now.unix_ms)
             if incident.status in OPERATOR_OWNED_STATUSES:
                 # No step of this incident times out, so the undo needs an incident of its own.
@@ -126,6 +128,18 @@ class SymptomAttributor:
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
         """Check whether ``anomaly`` was attributed to ``incident`` in the latest update (``look()``)."""
         return anomaly.signal in self._explained.get(incident.key, ())
+
+    def _logs_of_own_sites(
+        self, incident: IncidentLifecycleState, anomalies: Sequence[Anomaly]
+    ) -> set[SignalId]:
+        """Return the log signals on the path of the incident's sites, where each failed probe leaves a line."""
+        sites = (it for it in self.findings.findings_of(incident) if it.is_site_outage)
+        path = {name for it in sites for name in services_behind(it, self._window)}
+        return {
+            it.signal
+            for it in anomalies
+            if it.signal.kind is SignalKind.LOGS and it.signal.service in path
+        }
 
     def _logs_of_same_disk(
         self, incident: IncidentLifecycleState, anomalies: Sequence[Anomaly], now_ms: int

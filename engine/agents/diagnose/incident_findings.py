@@ -188,6 +188,8 @@ class IncidentFindings:
         opening = [it.signal for it in incident.anomalies if it.signal.caller == VISITORS]
         if signal in opening[:1]:
             return True
+        if any(finding.digest in self._recorded(it) for it in self._council.open_incidents):
+            return False  # It has an incident already.
         if finding.onset_ms > outage.onset_ms + LAG_MS and not is_user_facing(incident, manifest):
             return False  # Users were served at first, so their outage is news.
         if cause is not None and cause.finding.check.id == OVERLOADED_HOST:

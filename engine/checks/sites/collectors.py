@@ -42,7 +42,7 @@ TRIGGER_GAP_MS, TRIGGER_GAP_PER_PROBE_MS = 3_000, 200
 """The minimum time before an event repeats a probe. Visitors can cause events at any rate."""
 RESULT_WAIT_S, TRACE_S = 0.3, 0.25
 TRACED_PROBES = 3
-"""The connections of a backend are sampled during this many of its first probes."""
+"""The connections of a site's backends are sampled during this many of its first probes."""
 
 Target = PageTarget | PortTarget
 Sampler = Callable[[Sequence[ServiceTarget], Collection[str]], None]
@@ -142,7 +142,7 @@ class SiteCollector(Collector):
                 histories[0].has_worked = True
         memory.uptime = {it.name: memory.uptime.get(it.name) or Uptime() for it in self._pages}
         self._events = {key: it for key, it in self._events.items() if key in self._targets}
-        self._traces = {it.name: self._traces.get(it.name, 0) for it in self._map.services}
+        self._traces = {it: self._traces.get(it, 0) for it in self._targets}
 
     def _start_due(
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
@@ -193,17 +193,15 @@ class SiteCollector(Collector):
 
     def _trace(self, target: Target, probe: Future[ProbeResult], context: CheckContext) -> None:
         """Sample the backend's connections while it handles a probe."""
-        new = [
-            it
-            for it in target.callees or (target.server,)
-            if self._traces.get(it, TRACED_PROBES) < TRACED_PROBES
-        ]
-        if self._sample is None or not new or isinstance(target, PortTarget):
+        if self._sample is None or isinstance(target, PortTarget):
             return
-        self._traces |= {it: self._traces[it] + 1 for it in new}
+        name, count = target.key, self._traces.get(target.key, 0)
+        if count >= TRACED_PROBES:
+            return
+        self._traces[name] = count + 1
         until_s = time.monotonic() + TRACE_S
         while not probe.done() and time.monotonic() < until_s:
-            self._sample(context.services, new)
+            self._sample(context.services, target.site.callees or (target.server,))
 
     def _probe(
         self,

@@ -115,6 +115,8 @@ def map_lines(
         yield from tree_lines(
             tree_of(system_map), lambda it: states.get(it.name, "") if it.kind == "site" else ""
         )
+        if any(it.startswith("unknown: HTTP") for it in states.values()):
+            yield "to probe a page that needs no login, set its path in [[checks.site]] (docs/how-to/map.md)"
         yield ""
     if lines := list(omission_lines((*omissions, *system_map.omissions))):
         yield from ("left out:", *(GAP + it for it in lines), "")

@@ -167,6 +167,7 @@ def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():
     [
         (["DATABASE_URL=postgresql+psycopg://me:12/s3@cret@db/app"], ["db:5432"]),
         (["jdbc:postgresql://db/app?password=My@Secret.2024"], []),
+        (["[web]", "port = 80", "[smtp]", "host = localhost", "port = 25"], ["localhost:25"]),
         (["DB_HOST=db", "DB_PORT=6432", "PORT=80"], ["db:6432"]),
         (['cache = "/run/redis/redis.sock"'], ["unix:/run/redis/redis.sock"]),
         (["CORS_ORIGIN=http://localhost:3000", "# url = http://db", "PASSWORD=http://hunter2"], []),
@@ -174,3 +175,14 @@ def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():
 )
 def test_settings_yield_addresses_and_no_secrets(lines, expected):
     assert [str(it) for it in mentioned_addresses(lines)] == expected
+
+
+def test_a_site_continues_through_a_second_proxy():
+    inner = reading(
+        "apache", 8080, proxy=ProxyConfig(hosts=(site("a.test", local(9000), port=8080),))
+    )
+    [found] = build(
+        proxy(site("a.test", local(8080))), inner, reading("php", 9000)
+    ).system_map.sites
+
+    assert (found.proxy, found.callees) == ("nginx", ("apache", "php"))
