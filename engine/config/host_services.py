@@ -22,4 +22,6 @@ def host_service(binding: Binding | None, files: tuple[str, ...] = ()) -> HostSe
             release_link=binding.release_link,
             files=files,
         )
-    return HostService(files=files) if isinstance(binding, (CommandBinding, Pm2)) else None
+    if isinstance(binding, Pm2):
+        return HostService(owner=binding.user, files=files)
+    return HostService(files=files) if isinstance(binding, CommandBinding) else None

@@ -45,8 +45,10 @@ async def run_checks(
         yield None
         return
     manifest, log_files = manifest_of(paths, fleet), dict[str, list[str]]()
+    # The checks open these paths with root's rights, so only those in the settings file count.
+    joined = {it.name for it in manifest.service if it.found}
     for log in settings.log:
-        if log.path:
+        if log.path and log.service not in joined:
             log_files.setdefault(log.service, []).append(log.path)
     services = targets or partial(service_targets, manifest, settings, processes_of)
     of_machine = partial(

@@ -10,9 +10,12 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from engine.changes.read.host.definitions import manager_user
 from engine.checks.traffic.streams import AccessLogStream
+from engine.config.host_services import host_service
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
+from engine.core.io.service_files import open_service_file
 from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
@@ -21,6 +24,7 @@ from engine.remediation.orchestrators.observed_state import StateUnavailableErro
 from engine.remediation.orchestrators.registry import logs_module
 from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.remediation.orchestrators.systemd.logs import recent_journal_line
+from engine.remediation.resources.bindings import Binding
 from engine.server.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
 from engine.server.docker_log_stream import DockerLogs
 from engine.telemetry.actuator_logs import log_of_actuator
@@ -61,6 +65,7 @@ class LogSources:
         that is known. ``is_sandboxed`` tells whether some directories are hidden from this process.
         """
         self._actuator = actuator
+        self._bindings = settings.resources
         self._is_sandboxed = is_sandboxed
         self.behind_rights: dict[str, Argv] = {}
         """The log commands that the actuator runs for all readers, by name.
@@ -123,7 +128,8 @@ class LogSources:
         level = next((it.level for it in logs if it.level), "")
         tail: LineSource = tail_of(log.path, all_paths)
         name = f"file {log.path}"
-        self.openers[name] = file_relay(log.path, all_paths)
+        opener = partial(_open_log, self._bindings.get(log.service))
+        self.openers[name] = file_relay(log.path, all_paths, opener)
         if relay := self._share(name, RELAY_COMMAND):
             tail = relayed = RelayedFile(tail, self._clock, relay, is_sandboxed=self._is_sandboxed)
             self.commands.append(relayed)
@@ -195,6 +201,13 @@ class LogSources:
             )
             for unit, service in units.items()
         ]
+
+
+def _open_log(binding: Binding | None, path: Path) -> int:
+    """Open a service's log. A user's own service manager can name any file as a log."""
+    service = host_service(binding)
+    owner = manager_user(service) if service else None
+    return open_service_file(path, owner.uid if owner else None)
 
 
 def _full_unit_name(unit: str) -> str:

@@ -9,7 +9,7 @@ from engine.core.io.service_files import open_service_file
 from engine.telemetry.followed_logs import LineSource
 from engine.telemetry.log_commands import CommandLog, LogOpener, fixed_command
 from engine.telemetry.log_rotation import tail_of
-from engine.telemetry.logs import read_problem
+from engine.telemetry.logs import FileOpener, read_problem
 
 RELAY_COMMAND = fixed_command(("the actuator's file reader",))
 """Names the relay in messages. No program runs."""
@@ -20,9 +20,11 @@ _STATUS = b"\1"
 _WITHOUT_MARKS = bytes.maketrans(b"\0\1", b"  ")
 
 
-def file_relay(path: str, excluded: Collection[str]) -> LogOpener:
+def file_relay(
+    path: str, excluded: Collection[str], opener: FileOpener = open_service_file
+) -> LogOpener:
     """Return how the actuator opens the stream of a log file's new lines."""
-    return lambda _since_s: nullcontext(_FileOutput(tail_of(path, excluded, open_service_file)))
+    return lambda _since_s: nullcontext(_FileOutput(tail_of(path, excluded, opener)))
 
 
 class _FileOutput:

@@ -26,7 +26,7 @@ class HostService(msgspec.Struct, frozen=True, kw_only=True):
     unit: str = ""
     is_user_unit: bool = False
     owner: str = ""
-    """The user whose user unit it is, if that is another user."""
+    """The user whose own systemd or PM2 daemon runs the service."""
     supervisor_socket: str = ""
     program: str = ""
     """The supervisord program, as ``program`` or ``group:program``."""

@@ -110,6 +110,8 @@ def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> 
         if (variants := tuple(name_patterns(path))) not in known:
             known.add(variants)
             files.append(WrittenFile(path, read_end(path, END_BYTES), OTHER_FILE))
+    # The reader would take this character in a file's own name for a wildcard.
+    files = [it for it in files if "*" not in it.path or it.path in (service.log, service.errors)]
     chosen = choose_logs(it for it in files if it.path.isprintable() and not _is_denied(it.path))
     chosen.sort(key=lambda it: not os.path.lexists(it.path))
     if chosen:

@@ -1,6 +1,7 @@
 """The observer of host services, against real directories, processes and git repositories."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -14,14 +15,18 @@ from engine.changes.host.launch import HostService
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader
 from engine.changes.read.host.observer import HostObserver
+from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.settings import ChangesConfig
 from engine.changes.supervisor_files import replace_section
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.table import table_lines
 from engine.config.discovery.undo import with_undo
+from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
 from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.orchestrators.pm2.binding import Pm2
+from engine.remediation.resources.bindings import Systemd
 from engine.server.host_observers import host_observers
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
@@ -328,3 +333,21 @@ def test_listed_files_are_watched_without_an_orchestrator(machine):
     file = machine.write("shop.ini", "workers = 2\n")
     [machine.observer] = host_observers(ChangesConfig(files={"shop": (str(file),)}), {})
     assert list(machine.read()) == ["shop.ini"]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root has rights to lend")
+@pytest.mark.parametrize(
+    "binding",
+    [Pm2(app="shop", user="nobody", home="/none"), Systemd(unit="shop", user=True, owner="nobody")],
+)
+def test_the_name_of_a_users_service_opens_none_of_roots_files(machine, monkeypatch, binding):
+    glob = WatchedPaths.glob
+    monkeypatch.setattr(
+        WatchedPaths, "glob", lambda own, it: glob(own, it.replace("/etc/", f"{machine.root}/"))
+    )
+    machine.write("shop/main.conf", "private = 1").chmod(0o600)
+    machine.observe(host_service(binding, (str(machine.write("listed.conf", "a = 1")),)))
+    found = machine.read()
+    assert b"private" not in found["shop/main.conf"].content
+    assert not found["shop/main.conf"].restore
+    assert found["listed.conf"].restore

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from engine.changes import supervisor_files
+from engine.changes.access.users import NOBODY, User, controller_of, user_with_id, user_with_name
 from engine.changes.host import unit_files
 from engine.changes.host.launch import HostService, Launch
 from engine.changes.host.references import absolute
@@ -31,6 +32,19 @@ class Definition(msgspec.Struct, frozen=True, kw_only=True):
     """The program's section, if its file also has other sections."""
     supervisor_file: str = ""
     """The main configuration file of supervisord."""
+
+
+def manager_user(service: HostService) -> User | None:
+    """Return the user who controls a service's manager, or None for the machine's own systemd."""
+    if service.owner:
+        return user_with_name(service.owner) or NOBODY
+    if not service.supervisor_socket:
+        return None
+    socket = Path(service.supervisor_socket)
+    try:
+        return controller_of([socket.parent]) or user_with_id(socket.lstat().st_uid)
+    except OSError:
+        return NOBODY
 
 
 def read_unit(service: HostService, paths: WatchedPaths, directories: Sequence[str]) -> Definition:

@@ -41,7 +41,7 @@ from engine.changes.read.host.configuration import (
     find_program,
     server_check,
 )
-from engine.changes.read.host.definitions import Definition, read_program, read_unit
+from engine.changes.read.host.definitions import Definition, manager_user, read_program, read_unit
 from engine.changes.read.host.dpkg import configuration_files
 from engine.changes.read.host.path_origins import PathOrigins
 from engine.changes.read.host.processes import (
@@ -109,6 +109,8 @@ class ServiceScan:
         self._variables: dict[str, str] = {}
         self._directory = ""
         self._origins = PathOrigins(paths, None)
+        self._owner: User | None = None
+        """The user besides root whose manager runs the service, and who chose its name and program."""
         self._unsafe_check: tuple[str, ...] = ()
         self.search = ConfigurationSearch(paths)
         self.server: Server | None = None
@@ -153,8 +155,9 @@ class ServiceScan:
             # Frameworks keep their settings above the public directory.
             is_public = posixpath.basename(root) in ("public", "web", "webroot", "pub")
             for directory in (root, posixpath.dirname(root))[: 1 + is_public]:
-                self.search.add_application(directory, is_php=True)
-        self._origins.add((*roots, *php_roots, self._service.release_link), None)
+                self.search.add_application(directory, is_php=True, chosen_by=self._owner)
+        self._origins.add((*roots, *php_roots), self._owner)
+        self._origins.add([self._service.release_link], None)
         checkouts = self._read_releases(directories, [*roots, *php_roots])
         self.code_directories = {
             it: self._is_released(it, checkouts) for it in (*directories, *php_roots)
@@ -220,9 +223,10 @@ class ServiceScan:
             memory.user = "".join(map(user_name, status_numbers(running[-1].pid, "Uid")[:1]))
             self.is_settled = time.time() * 1000 - running[0].started_ms >= 2 * MIN_CHILD_AGE_MS
         launch = memory.definition.launch
-        self.user = self.search.observed = self._service_user()
+        self._owner = self._manager_owner()
+        self.user = self.search.observed = self._owner or self._service_user()
         self._origins = PathOrigins(self.paths, self.user)
-        author = self._origins.author_of(memory.definition.files)
+        author = self._origins.author_of(memory.definition.files) or self._owner
         self._variables = dict(launch.variables)
         for pattern in launch.variable_files:
             use = FoundFile(loading=Loading.MAIN_PROCESS, is_variables=True, chosen_by=author)
@@ -232,6 +236,13 @@ class ServiceScan:
         self._commands = [expand_words(it, self._variables) for it in launch.commands if it]
         self._directory = launch.directory or "".join(it.directory for it in memory.processes[-1:])
         self._origins.add_launch(launch, author, list(self.search.files), self._commands)
+
+    def _manager_owner(self) -> User | None:
+        if self._service.owner:
+            owner = manager_user(self._service)
+        else:  # Root's supervisord may give its socket to a user, but not its main file.
+            owner = controller_of(filter(None, [self._memory.definition.supervisor_file]))
+        return owner if is_other(owner) else None
 
     def _service_user(self) -> User | None:
         """Return the user of the service's process, or else the last known or the declared one."""
@@ -258,7 +269,7 @@ class ServiceScan:
                     loading=server.loading,
                     validate=server_check(server, program, words, self._directory, ""),
                     validate_as=self.user,
-                    chosen_by=self._origins.program_chooser(program),
+                    chosen_by=self._owner or self._origins.program_chooser(program),
                     activate="reload" if can_reload else "",
                 )
                 self.server = server
@@ -286,7 +297,7 @@ class ServiceScan:
         self.search.add(path, replace(use, chosen_by=self._origins.chooser(path)))
 
     def _find_by_convention(self, programs: Sequence[str]) -> None:
-        use = FoundFile()
+        use = FoundFile(chosen_by=self._owner)
         for name, value in self._variables.items():
             if value.startswith("/") and (
                 references.is_certificate(value)
@@ -303,7 +314,8 @@ class ServiceScan:
                 self.search.add(path, use)
         stem = self._service.unit.removesuffix(".service").partition("@")[0]
         names = {posixpath.basename(it): self._origins.program_chooser(it) for it in programs}
-        for name, by in {**names, self.name: None, stem: None}.items():
+        for name, chooser in {**names, self.name: None, stem: None}.items():
+            by = self._owner or chooser
             if name and not is_general_program(name):
                 patterns = (f"/etc/{name}.*", f"/etc/{name}/*", f"/etc/{name}/*.d/*")
                 for path in (it for pattern in patterns for it in self.paths.glob(pattern)):
@@ -489,6 +501,8 @@ class ServiceScan:
         file = self.paths.read(path)
         if file is None:
             return
+        # The manager's user may have pointed the service to a third user's directory.
+        owner = self._owner.uid if self._owner and use.chosen_by else 0
         try:
             part = self.paths.reader.part(
                 self.name,
@@ -496,7 +510,7 @@ class ServiceScan:
                 path,
                 validate=use.validate,
                 activate=use.activate,
-                named_by=use.named_by,
+                named_by=use.named_by or owner,
                 chosen_by=use.chosen_by,
                 observed=self.user,
             )

@@ -7,11 +7,14 @@ import pytest
 
 from engine.config.discovery.closed_logs import pool_logs
 from engine.config.discovery.log_selection import WrittenFile, choose_logs
+from engine.config.discovery.processes import with_processes
 from engine.config.discovery.settings_text import services_text
-from engine.config.loader import read_settings
+from engine.config.loader import EngineSettings, LogFile, read_settings
 from engine.core.clock import SystemClock
 from engine.core.io.service_files import read_end
 from engine.remediation.orchestrators.discovered import DiscoveredLog, DiscoveredService
+from engine.remediation.orchestrators.pm2.binding import Pm2
+from engine.remediation.resources.bindings import Supervisord, Systemd
 from engine.server.log_sources import LogSources
 from engine.telemetry.logs import Tail
 from engine.telemetry.relayed_files import RelayedFile, file_relay
@@ -82,3 +85,45 @@ def test_the_written_settings_lead_to_every_file_and_the_journal(tmp_path):
         "/l/pool": True,
         "of php.service": False,
     }
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root has rights to lend")
+@pytest.mark.parametrize(
+    ("manager", "name", "is_relayed"),
+    [
+        ("system", "private.log", True),
+        ("system", "home/public.log", True),
+        ("system", "home/private.log", False),
+        ("system", "home/../private.log", False),
+        ("system", "shared/public.log", True),
+        ("system", "shared/private.log", False),
+        ("pm2", "shared/own.log", True),
+        ("pm2", "private.log", False),
+        ("pm2", "public.log", False),  # Its directory is closed.
+        ("user", "private.log", False),
+        ("supervisord", "private.log", False),
+    ],
+)
+async def test_root_relays_only_what_a_paths_author_can_read(tmp_path, manager, name, is_relayed):
+    (home := tmp_path / "home").mkdir()
+    (tmp_path / "shared").mkdir()
+    (tmp_path / "shared").chmod(0o1777)
+    (path := tmp_path / name).touch(0o644 if "public" in name else 0o600)
+    for it in (home, *tmp_path.rglob("own.log")):
+        os.chown(it, 65_534, 65_534)
+    binding = {
+        "system": Systemd(unit="a"),
+        "user": Systemd(unit="a", user=True, owner="nobody"),
+        "pm2": Pm2(app="a", user="nobody", home=str(home)),
+        "supervisord": Supervisord(socket=f"{home}/s.sock", program="a"),
+    }[manager]
+    settings = EngineSettings(resources={"a": binding}, log=(LogFile("a", str(path)),))
+    async with LogSources(settings, SystemClock()).openers[f"file {path}"](0) as relay:
+        assert (await relay.read(999) == b"\x010 \n") is is_relayed
+
+
+def test_a_file_name_never_becomes_a_wildcard(tmp_path):
+    service = DiscoveredService(name="a", place="", resource={}, pid=os.getpid())
+    with (tmp_path / "*error.log").open("a"), (tmp_path / "error.log").open("a"):
+        paths = [it.path for it in with_processes(service).logs]
+    assert [it for it in paths if str(tmp_path) in it] == [f"{tmp_path}/error.log"]
