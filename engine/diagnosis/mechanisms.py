@@ -58,6 +58,7 @@ def logged_warnings(evidence: Evidence) -> Iterator[Candidate]:
 
     A service logs a full disk on which it keeps no file open, so that no check connects the two.
     The warning is confirmed only if no other finding near that service has the same cause.
+    A critical finding that predates monitoring counts too: as a known problem, it has no incident.
     """
     outage, manifest = evidence.outage, evidence.manifest
     current = [
@@ -75,7 +76,7 @@ def logged_warnings(evidence: Evidence) -> Iterator[Candidate]:
         ]
         strength = Strength.CONFIRMED if len(alike) == 1 else Strength.SUSPECTED
         for it in sorted(alike, key=lambda it: -it.onset_ms):
-            if not it.is_critical and onset_fits(it, outage):
+            if it.recorded.preexisting if it.is_critical else onset_fits(it, outage):
                 yield _from_finding(Mechanism.WARNING, it, it.service or service, strength)
 
 
