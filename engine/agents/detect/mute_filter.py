@@ -10,12 +10,17 @@ from engine.consensus.state_machine import IncidentLifecycleState, IncidentState
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import MuteKind, MuteOrigin, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
+from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.finding_anomalies import VISITORS, signal_of
 from engine.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.probe_failures import PROBE
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from engine.topology.health import Availability
+
+PROBE_FAILS_MS = 10_000
+"""How long the probe must fail before a muted incident pages again."""
 
 
 class MuteFilter:
@@ -93,6 +98,13 @@ class MuteFilter:
             if self.origins.get(target := self.of_service(it)) is MuteOrigin.OPERATOR
             for caller in manifest.callers_of(it)
         }
+        # An open incident absorbs a later failure of the probe, which then opens no other.
+        for failure in window.check_failures.current(self._now_ms):
+            probe = SignalId(ServiceName(failure.service), SignalKind.ERRORS, USERS)
+            is_covered = probe.service not in near or probe.service in passed_on
+            is_lasting = failure.at_ms - window.check_failures.since_ms(failure) >= PROBE_FAILS_MS
+            if failure.check == PROBE and is_lasting and not (is_covered or self.of_signal(probe)):
+                return ""
         loud = [it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
         found = [
             self.of_signal(it) or passed_on.get(it.service, "")
@@ -103,8 +115,12 @@ class MuteFilter:
             {it.proxy for it in window.checks.sites.values()},
             cited_findings(machine, incident),
         )
+        # The incident also absorbs the findings of its dependencies that have no incident.
+        needed = with_dependencies(near, manifest)
+        taken = {it for each in machine.open_incidents for it in cited_findings(machine, each)}
         for it in window.checks.uncleared(self._now_ms):
-            is_near = it.check.opens_incident and signal_of(it, manifest).service in near
+            reach = near if it.digest in taken or not it.is_cause else near | needed
+            is_near = it.check.opens_incident and signal_of(it, manifest).service in reach
             if it.is_critical and (is_near or it.digest in cited):
                 is_own = it.service in proxies if it.site else it.is_cause
                 mute = self.of_finding(it) or ("" if is_own else passed_on.get(it.service, ""))

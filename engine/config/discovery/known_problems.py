@@ -4,18 +4,19 @@ import json
 import re
 from collections.abc import Sequence
 
+from engine.config.services import internal_name
 from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.discovered import DiscoveredService
 
-_BROKEN = re.compile(r"(down|stopped|unhealthy|restarting|paused|created|dead|errored|0 of)\b")
-"""The states of a service that does not work. One that is starting or partly ready may yet fail."""
+_BROKEN = re.compile(r"(down|stopped|restarting|paused|created|dead|errored|0 of)\b")
+"""The states of a service that does not work. One that is starting, unhealthy or partly ready may yet crash."""
 
 
 def known_problems_text(
     services: Sequence[DiscoveredService], now_s: int, *, is_first: bool
 ) -> str:
     """Return the table to append to the settings for newly added ``services``, or "" if none is needed."""
-    names = [it.name for it in services if _BROKEN.match(it.state)]
+    names = [internal_name(it.name) for it in services if _BROKEN.match(it.state)]
     if not (names or is_first):
         return ""
     return (

@@ -31,7 +31,7 @@ from engine.notify.warnings import WarningGrouper
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.symptoms.known_problems import KnownProblemsConfig
-from engine.telemetry.samples import ChecksObservation
+from engine.telemetry.samples import ChecksObservation, LogObservation
 from engine.topology import model
 from engine.topology.health import Availability, SiteHealth
 from tests.cluster_harness import AGENTS, OPERATOR
@@ -335,7 +335,9 @@ def test_a_false_alarm_outlasts_the_mute_of_its_incident():
 def test_connect_stores_only_the_broken_services_as_known_problems():
     states = {
         "sync": "down (exit-code)",
-        "old": "stopped",
+        "Old": "stopped",
+        "cache": "unhealthy",
+        "cluster": "1 instance errored",
         "web": "",
         "api": "1 of 2 ready",
         "job": "completed",
@@ -348,3 +350,45 @@ def test_connect_stores_only_the_broken_services_as_known_problems():
     )
     assert settings.known_problems == (KnownProblemsConfig(9, ("sync", "old"), findings=True),)
     assert not known_problems_text(found[2:], 9, is_first=False)
+
+
+@pytest.mark.parametrize("logged", ["disk-full", ""])
+def test_a_disk_that_was_full_at_connect_explains_a_later_outage_that_logs_it(logged):
+    server = Server()
+    server._checks[DISK.id] = replace(DISK, cause="disk-full")
+    server.find(DISK, preexisting=True, affected=(DB,))
+    server.connect()
+    server.fail_users()
+    for _ in range(15):
+        for window in server.windows:
+            window.add(LogObservation(server.now_ms, WEB, "error", "write failed", 9, logged))
+        server.run(4)
+    assert server.has_paged
+    assert (DISK.id in str(server.cause)) is bool(logged)
+
+
+def test_the_incident_of_a_muted_site_pages_when_the_probe_fails_later():
+    server = Server()
+    server.break_site(SITES[0])
+    server.run(50)
+    server.mute(SITES[0])
+    server.fail_users()
+    server.run(4)
+    server.probe_failure = ""
+    server.run(20)
+    assert not server.has_paged
+    server.fail_users()
+    server.run(60)
+    assert server.has_paged
+
+
+def test_the_incident_of_a_muted_service_does_not_hide_a_later_fault_of_its_database():
+    server = Server()
+    server.kill(WEB)
+    server.fail_users()
+    server.run(50)
+    server.mute(WEB)
+    server.run(20)
+    server.find(LOCK, DB)
+    server.run(200)
+    assert server.has_paged
