@@ -125,8 +125,9 @@ def read_verified_epoch_proofs(
 ) -> Sequence[EpochStartProof]:
     """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
-    Of successive epochs that change only workloads, the newest ``VERIFIED_WORKLOAD_EPOCHS`` are
-    verified. The others have the keys and the policy of a verified epoch and authorize no new action.
+    Of successive epochs that change only workloads, only the newest are verified: a certificate may be
+    ``VERIFIED_WORKLOAD_EPOCHS`` old, and its plan as much older again.
+    The others have the keys and the policy of a verified epoch and authorize no new action.
 
     Raises:
         Malformed: The file or one of its proofs is invalid.
@@ -134,7 +135,7 @@ def read_verified_epoch_proofs(
     found = list(read_unverified_epoch_proofs(path))
     for at, began in enumerate(found):
         previous = found[at - 1].charter if at else genesis
-        is_old = began.charter.epoch == at + 1 < len(found) - VERIFIED_WORKLOAD_EPOCHS
+        is_old = began.charter.epoch == at + 1 < len(found) - 2 * VERIFIED_WORKLOAD_EPOCHS
         if is_old and differ_only_in_workloads(previous, began.charter):
             continue
         try:

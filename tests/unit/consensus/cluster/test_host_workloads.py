@@ -147,7 +147,7 @@ def test_a_start_verifies_few_of_a_thousand_changes_but_every_change_of_keys(tmp
     write_epoch_proofs(path, proofs)
 
     assert read_epoch_configs(path, epochs[0], verifier) == epochs
-    assert verifier.verify.call_count == 4 * (VERIFIED_WORKLOAD_EPOCHS + 2)
+    assert verifier.verify.call_count == 4 * (2 * VERIFIED_WORKLOAD_EPOCHS + 2)
     assert path.stat().st_size < 1_300 * len(proofs)
     proofs[5] = EpochStartProof(replace(epochs[6], actuator=bytes(32)), proofs[5].proof)
     write_epoch_proofs(path, proofs)

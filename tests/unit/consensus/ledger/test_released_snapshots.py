@@ -26,7 +26,8 @@ from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.consensus.state_machine import packing, state_digests
 from engine.consensus.state_machine.contradiction import AssessmentHistory
 from engine.consensus.state_machine.machine_state import MachineState
-from engine.consensus.state_machine.state import FollowUp
+from engine.consensus.state_machine.state import FollowUp, Mute
+from engine.core.types import MuteOrigin, MuteSuggested
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.views import timelines
 from tests.fleet.stored import unpacked
@@ -35,7 +36,7 @@ FORMATS = Path(__file__).parents[3] / "formats"
 AGENT_LEDGER = "agents/detection-1/ledger.sqlite"
 ENGINE_LEDGER = "engine/ledger.sqlite"
 RELEASES = ("7098983c", "38a4ac97")
-FORMAT_5_CLASSES = {FollowUp}
+FORMAT_5_CLASSES = {FollowUp, Mute, MuteOrigin, MuteSuggested}
 """Classes that no released format has stored."""
 newest_release = pytest.mark.parametrize("data_dir", RELEASES[-1:], indirect=True)
 
