@@ -117,7 +117,9 @@ class HostDifferences:
     def _has_run(self, new: AddedWorkload, scan: HostScan) -> bool:
         """Check whether a service runs or has crashed since it ran. One that never ran stays out."""
         service = scan.found[new.workload]
-        if service.state in ("", "completed"):
+        if service.state in ("", "completed") or (
+            service.pid and service.state.endswith("errored")
+        ):
             return True
         has_crashed = new.workload in self._due_s and service.state != "stopped"
         return has_crashed and _is_defined(binding_of(service.resource))

@@ -712,8 +712,14 @@ def _with_host_workloads(settings: EngineSettings, fleet: Manifest) -> EngineSet
             with suppress(ValueError):
                 _check_url("health", found.health)
                 health.setdefault(name, found.health)
-            logs += [LogFile(name, path, LogFormat.PLAIN) for path in found.logs if path]
-            logs += [LogFile(name, path, LogFormat.JSON) for path in found.json_logs if path]
+            logs += [
+                LogFile(name, path, LogFormat.PLAIN, optional=True) for path in found.logs if path
+            ]
+            logs += [
+                LogFile(name, path, LogFormat.JSON, optional=True)
+                for path in found.json_logs
+                if path
+            ]
         if spec.moved_port and name in health and port_of(health[name]) == spec.moved_port[0]:
             health[name] = with_port(health[name], spec.moved_port[1])
     return msgspec.structs.replace(settings, resources=resources, health=health, log=tuple(logs))

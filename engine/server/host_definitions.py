@@ -14,10 +14,14 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.docker.inventory import COMPOSE
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.pm2.binding import Pm2
+from engine.remediation.orchestrators.pm2.client import daemon_started_ns
+from engine.remediation.orchestrators.pm2.find import is_deleted
 from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
 
@@ -42,12 +46,16 @@ class Definition(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it is a container that nothing would start again."""
     files: tuple[str, ...] = ()
     """The Compose files that define it."""
+    daemon_ns: int = 0
+    """When the PM2 daemon that lists it started."""
 
 
 async def read_definition(binding: Binding) -> Definition:
     """Return how an existing service is defined, or raise one of ``QUERY_ERRORS``."""
     if isinstance(binding, Systemd):
         return Definition(is_transient="Transient=yes" in await _unit_properties(binding))
+    if isinstance(binding, Pm2):
+        return Definition(daemon_ns=daemon_started_ns(binding.home))
     if not isinstance(binding, Docker | Compose):
         return Definition()
     name = binding.container if isinstance(binding, Docker) else (await _containers(binding))[0]
@@ -64,12 +72,10 @@ async def read_definition(binding: Binding) -> Definition:
         return Definition()
 
 
-async def is_undefined(
-    binding: Binding, was: Definition, others: Iterable[Binding | None], *, is_unread: bool
-) -> bool:
+async def is_undefined(binding: Binding, was: Definition, others: Iterable[Binding | None]) -> bool:
     """Check for proof that a service which a scan did not find was deleted, or raise one of ``QUERY_ERRORS``.
 
-    ``others`` are the resources that the scan found. ``is_unread`` says that the service has no state.
+    ``others`` are the resources that the scan found.
     """
     if was.is_transient or not isinstance(binding, OrchestratorBinding):
         return False
@@ -98,9 +104,7 @@ async def is_undefined(
         if was.files:  # ``compose down`` deletes the containers, but not the definition.
             return not await run_in_daemon_thread(_defining, binding, was.files)
         return any(isinstance(it, Compose) and it.project == binding.project for it in others)
-    # The same manager must have listed another service, which shows that the manager works.
-    managers = (it.read_with for it in others if isinstance(it, type(binding)))
-    return is_unread and binding.read_with is not None and binding.read_with in managers
+    return isinstance(binding, Pm2) and await is_deleted(binding, was.daemon_ns)
 
 
 def _defining(binding: Compose, files: Sequence[str]) -> tuple[str, ...]:
@@ -124,7 +128,9 @@ async def _containers(binding: Compose) -> list[str]:
 
 async def _unit_properties(binding: Systemd) -> set[str]:
     wanted = "--property=LoadState,ActiveState,Transient"
-    return set((await _output(*binding.systemctl, "show", wanted, binding.unit)).split())
+    argv = (*binding.systemctl, "show", wanted, binding.unit)
+    # Only ``tools`` runs the command as the unit's owner.
+    return set((await (tools.tool_stdout(argv) if binding.owner else _output(*argv))).split())
 
 
 async def _output(*argv: str) -> str:

@@ -1,6 +1,6 @@
 """Scans the host for services that are new, gone or on another port."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -84,7 +84,7 @@ class HostScanner:
                 replace_file(self._file, msgspec.json.encode(self._known), mode=0o600)
         return HostScan(
             shown,
-            await self._gone(specs, found, effective, status.unread),
+            await self._gone(specs, found, effective),
             frozenset(key for key in new & shown.keys() if self._is_ad_hoc(key, found[key])),
             tuple(filter(None, moved)),
             {key: it.ports for key, it in self._known.items()},
@@ -117,16 +117,13 @@ class HostScanner:
         specs: Mapping[str, ServiceSpec],
         found: Mapping[str, DiscoveredService],
         settings: EngineSettings,
-        unread: Collection[str],
     ) -> frozenset[str]:
         gone = set[str]()
         for key in specs.keys() - found.keys():
             name, was = specs[key].name, self._known.get(key, _Remembered()).definition
             others = (binding_of(it.resource) for it in found.values())
             with suppress(*QUERY_ERRORS):
-                if await is_undefined(
-                    settings.resources[name], was, others, is_unread=name in unread
-                ):
+                if await is_undefined(settings.resources[name], was, others):
                     gone.add(key)
         return frozenset(gone)
 

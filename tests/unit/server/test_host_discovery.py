@@ -38,6 +38,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.server import host_definitions, host_scanner
 from engine.server.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.host_watch import HostWatch
+from engine.server.log_sources import LogSources
 from engine.server.machine_monitor import MachineMonitor
 from engine.topology.model import Connection, Provenance
 from tests.cluster_harness import OPERATOR, ClusterHarness
@@ -372,3 +373,41 @@ async def test_applying_the_settings_does_not_bring_a_removed_service_back(host)
     host.start("db")
     assert "db" in await host.after()
     assert not host.fleet.host_watch.absent
+
+
+@pytest.mark.parametrize("state", ["", "1 instance errored"])
+async def test_a_pm2_application_joins_beside_its_unit_and_outlasts_its_daemon(host, state):
+    host.defined.add("pm2-root")
+    host.configure(WEB + DB + WEB.replace("web", "pm2-root"))
+    (host.directory / "rpc.sock").touch()
+    host.start("api", type="pm2", app="api", user="root", home=str(host.directory))
+    host.listed["api"] = replace(host.listed["api"], state=state, log="/l/api.log")
+
+    assert await host.after() == {"web", "db", "pm2-root", "api"}
+    sources = LogSources(host.effective, SystemClock())
+    assert "file /l/api.log" in sources.openers
+    assert sources.logs[0].is_optional
+    host.delete("api")
+    assert "api" in await host.after(900)
+
+
+async def test_a_process_without_a_manager_joins_late_and_never_leaves(host):
+    for port in (1, 2):
+        host.start(f"chat-{port}", type="process", program="node", port=port)
+    assert "chat-1" not in await host.after(300)
+    await host.after(400)
+    host.delete("chat-1")
+    assert "chat-1" in await host.after(900)
+
+
+async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
+    async def as_owner(argv):
+        return (await host.query_tool(*argv)).text
+
+    await host.after()
+    monkeypatch.setattr("engine.remediation.orchestrators.tools.tool_stdout", as_owner)
+    monkeypatch.setattr(host_definitions, "query_tool", None)
+    host.start("notes", type="systemd", unit="notes.service", user=True, owner="deploy")
+    assert "notes" in await host.after()
+    host.delete("notes")
+    assert "notes" not in await host.after()

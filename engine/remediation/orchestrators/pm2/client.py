@@ -31,6 +31,14 @@ class _Reply(msgspec.Struct):
     """Missing after an error, whose text may quote the application's settings."""
 
 
+def daemon_started_ns(home: str) -> int:
+    """Return when the daemon created its socket, which identifies the daemon, or 0 without one."""
+    try:
+        return os.lstat(f"{home}/rpc.sock").st_mtime_ns
+    except OSError:
+        return 0
+
+
 async def list_applications(user: str, home: str) -> dict[str, list[Pm2Instance]]:
     """Return the instances of each application of a daemon.
 

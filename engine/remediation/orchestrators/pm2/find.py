@@ -24,9 +24,11 @@ from engine.remediation.orchestrators.discovered import (
 from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
 from engine.remediation.orchestrators.host_sockets import HostSockets
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.pm2.binding import Pm2
 from engine.remediation.orchestrators.pm2.client import (
     MAX_REPLY_BYTES,
     DaemonDownError,
+    daemon_started_ns,
     list_applications,
 )
 from engine.remediation.orchestrators.pm2.state import (
@@ -115,6 +117,22 @@ def cluster_ports(applications: Mapping[str, Sequence[Pm2Instance]]) -> dict[str
     if len(unknown := [name for name, it in found.items() if not it]) == 1:
         found[unknown[0]] = tuple(it for it in ports if (it,) not in found.values())
     return found
+
+
+async def is_deleted(binding: Pm2, listed_by_ns: int) -> bool:
+    """Check whether an application was deleted, given the start of the daemon that last listed it.
+
+    A new daemon lacks every application that was not saved. That is an outage until ``pm2 save``.
+
+    Raises:
+        StateUnavailableError: The daemon is not running or does not respond.
+        OSError: A new daemon has no saved list.
+    """
+    home = binding.home
+    if binding.app in await list_applications(binding.user, home) | _saved_applications(home):
+        return False
+    started_ns = daemon_started_ns(home)
+    return started_ns == listed_by_ns or os.lstat(f"{home}/dump.pm2").st_mtime_ns > started_ns
 
 
 def _saved_applications(home: str) -> dict[str, list[Pm2Instance]]:

@@ -5,8 +5,12 @@ from collections.abc import Mapping, Sequence
 
 from engine.core.io.service_files import read_end
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.orchestrators.pm2.binding import Pm2, pm2_line
-from engine.remediation.orchestrators.pm2.client import DaemonDownError, list_applications
+from engine.remediation.orchestrators.pm2.binding import Pm2
+from engine.remediation.orchestrators.pm2.client import (
+    DaemonDownError,
+    daemon_started_ns,
+    list_applications,
+)
 from engine.remediation.orchestrators.pm2.state import (
     RestartCount,
     application_state,
@@ -14,6 +18,9 @@ from engine.remediation.orchestrators.pm2.state import (
 )
 
 LOG_TAIL_BYTES = 16_384
+MAX_REMEMBERED = 4_096
+_listed_by_ns: dict[tuple[str, str], int] = {}
+"""By home and application, the daemon that last listed it. A new fleet has new readers."""
 
 
 def source(_binding: Pm2) -> tuple["ApplicationReader", Sequence[str]]:
@@ -27,6 +34,8 @@ class ApplicationReader:
     def __init__(self) -> None:
         self._counts: dict[int | str, RestartCount] = {}
         self._has_responded = False
+        self._stopped = set[str]()
+        """The services that have not been listed since an orderly shutdown, as in ``pm2 update``."""
 
     async def look(
         self, bindings: Mapping[str, Pm2]
@@ -43,6 +52,7 @@ class ApplicationReader:
             # Only an orderly shutdown removes the socket.
             is_stopped = self._has_responded and not os.path.lexists(f"{home}/rpc.sock")
             down = ObservedState(False, exit="PM2 is not running", on_purpose=is_stopped)
+            self._stopped = set(bindings if is_stopped else ())
             return dict.fromkeys(bindings, down)
         self._has_responded = True
         self._counts = {
@@ -52,11 +62,19 @@ class ApplicationReader:
         }
         log = read_end(f"{home}/pm2.log", LOG_TAIL_BYTES).decode(errors="replace")
         found: dict[str, ObservedState | StateUnavailableError] = {}
+        daemon_ns = daemon_started_ns(home)
+        if len(_listed_by_ns) > MAX_REMEMBERED:
+            _listed_by_ns.clear()
         for service, binding in bindings.items():
             if instances := applications.get(binding.app):
+                _listed_by_ns[home, binding.app] = daemon_ns
+                self._stopped.discard(service)
                 restarts = [self._counts[it.pm_id].automatic for it in instances]
                 found[service] = application_state(instances, restarts, log)
             else:
-                why = f"PM2 has no application {binding.app!r}"
-                found[service] = StateUnavailableError(why, pm2_line(user, home, "list"))
+                is_deleted = _listed_by_ns.get((home, binding.app)) == daemon_ns
+                is_manual = is_deleted or service in self._stopped
+                found[service] = ObservedState(
+                    False, exit="not listed by PM2", on_purpose=is_manual
+                )
         return found

@@ -23,6 +23,7 @@ from engine.remediation.orchestrators.pm2.state import (
     application_state,
     count_restarts,
 )
+from engine.server.host_definitions import is_undefined, read_definition
 
 USER = user_name(os.geteuid())
 
@@ -131,3 +132,26 @@ async def test_the_life_of_applications_under_a_real_daemon(pm2):
     assert (await state("web")).restarts == 0
     run("stop", "web")
     await state("web", lambda it: it.on_purpose)
+
+
+async def test_an_application_that_a_new_daemon_lacks_is_down_and_not_removed(pm2):
+    home, run = pm2
+    web, bad = (Pm2(app=it, user=USER, home=str(home)) for it in ("web", "bad"))
+    was = await read_definition(web)
+
+    async def state(binding):
+        seen = (await ApplicationReader().look({"it": binding}))["it"]
+        return await is_undefined(binding, was, [bad]), seen.alive, seen.on_purpose
+
+    run("save")
+    assert await state(web) == (False, True, False)
+    run("delete", "web")
+    assert await state(web) == (False, False, True)
+    run("save")
+    assert await state(web) == (True, False, True)
+    run("start", "web.js")
+    run("kill")
+    run("resurrect")
+    assert await state(web) == (False, False, False)
+    run("save")
+    assert (await state(web))[0]
