@@ -87,7 +87,7 @@ class MuteFilter:
         machine, manifest, window = self._machine, self._machine.manifest, self._window
         if not self.origins or machine.declaration_of(incident.key) is not None:
             return ""
-        near = scope_of(incident, manifest).shows_at | {incident.subject}
+        near = scope_of(incident, manifest).shows_at | {ServiceName(incident.subject)}
         down = {it for it in near if window.dead_for(it, self._now_ms)[0]}
         if not all(map(self.of_service, down | joined_services(incident, machine))):
             return ""
