@@ -79,11 +79,10 @@ def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]
     front = _route_of(site, "/")
     found = {front.upstreams if front else (): PageTarget(site, "/", front)}
     for route in sorted(site.routes, key=lambda it: len(it.path)):
-        if route.upstreams and (
-            path := _entry_path(route.path, has_front=bool(front and front.upstreams))
-        ):
+        path = _entry_path(route.path, has_front=bool(front and front.upstreams))
+        if route.upstreams and path and all(it.path != path for it in found.values()):
             found.setdefault(route.upstreams, PageTarget(site, path, route))
-    return list({it.path: it for it in found.values()}.values())[:MAX_PATHS]
+    return list(found.values())[:MAX_PATHS]
 
 
 def _entry_path(path: str, *, has_front: bool) -> str:
