@@ -16,7 +16,7 @@ from engine.config.discovery.closed_logs import closed_logs
 from engine.config.discovery.log_selection import OTHER_FILE, WrittenFile, choose_logs, is_json
 from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
-from engine.config.discovery.sockets import Socket, outgoing, read
+from engine.config.discovery.sockets import Socket, read
 from engine.core.io.service_files import read_end
 from engine.core.procfs.read import read_tcp_lines
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
@@ -30,7 +30,6 @@ from engine.remediation.orchestrators.telemetry_names import find_telemetry_name
 from engine.telemetry.log_names import name_patterns
 
 __all__ = [
-    "Connections",
     "listening_addresses",
     "metrics_addresses",
     "shares_our_network",
@@ -273,50 +272,6 @@ def listening_addresses(service: DiscoveredService) -> dict[int, list[str]]:
     for it in [it for it in listeners if it.inode in held] or listeners:
         found.setdefault(it.port, []).append(it.address)
     return found
-
-
-class Connections:
-    """Accumulates the connections between services over repeated samples."""
-
-    def __init__(self, services: Iterable[DiscoveredService]) -> None:
-        """Track those of ``services`` that have a process on this machine."""
-        self._here = [it for it in services if it.pid]
-        self._by_port = {
-            (_network(it.pid), port): it.name
-            for it in self._here
-            for port in _listening(it.pid, _process_tree(it.pid))
-        }
-        self._published = {port: it.name for it in self._here for port in it.ports}
-        self._by_address = {
-            host: it.name for it in self._here for host in it.hosts if host[:1].isdigit()
-        }
-        self.seen: dict[str, set[str]] = {it.name: set() for it in self._here}
-
-    def look(self) -> None:
-        """Record the TCP connections that currently exist between the tracked services."""
-        tables: dict[str, list[Socket]] = {}
-        for service in self._here:
-            network = _network(service.pid)
-            if network not in tables:
-                tables[network] = outgoing(_sockets(service.pid))
-            held = _socket_inodes(_process_tree(service.pid))
-            for socket in tables[network]:
-                callee = self._callee(network, socket) if socket.inode in held else None
-                if callee is not None and callee != service.name:
-                    self.seen[service.name].add(callee)
-
-    def _callee(self, network: str, socket: Socket) -> str | None:
-        if socket.peer in self._by_address:
-            return self._by_address[socket.peer]
-        if socket.peer != socket.address and not socket.peer.startswith("127."):
-            return None
-        return self._by_port.get((network, socket.peer_port)) or self._published.get(
-            socket.peer_port
-        )
-
-    def result(self) -> Mapping[str, frozenset[str]]:
-        """Return, for each caller, the services that it was connected to."""
-        return {name: frozenset(callees) for name, callees in self.seen.items()}
 
 
 def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:

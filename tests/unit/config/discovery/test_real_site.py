@@ -11,11 +11,11 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
+from engine._compat.kept.sampled_connections import Connections
 from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of, with_proxy_warning
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.probe_target import choose_probe_target
-from engine.config.discovery.processes import Connections
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.settings_files import certificates_in
 from engine.config.discovery.settings_text import new_settings_text
