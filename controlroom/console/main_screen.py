@@ -262,7 +262,7 @@ class MainScreen(Screen[None]):
 
     def _filterable(self) -> Panel | None:
         """Return the focused panel if it has a filter, or else the view's first one that has."""
-        panels = (self.focused, *self.view.panels)
+        panels = (self.focused, *(it for it in self.view.panels if it.display))
         return next((it for it in panels if isinstance(it, Panel) and it.filterable), None)
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:

@@ -25,6 +25,7 @@ from engine.stream.connection import (
 from engine.stream.labels import author_label, event_label, status_label
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
 from engine.stream.state_delta import list_delta
+from engine.stream.system_map import new_outages, site_status
 
 _OMITTED_KINDS = frozenset({"certified", "probed", "elapsed", "closed"})
 """Timeline entry kinds that are not printed.
@@ -40,6 +41,7 @@ MAX_INCIDENTS = 32
 def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> list[str]:
     """Return one line of text for each change between two snapshots of the engine's state."""
     facts = [
+        *_about_sites(old, new),
         *_about_fleet(old, new),
         *_about_swarm(old, new),
         *_about_slo(old, new),
@@ -86,6 +88,14 @@ def _entry_text(entry: TimelineEntry) -> str:
     return f"{who}: {entry.text}" if entry.text else who
 
 
+def _about_sites(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
+    return [
+        ("site", f"{name} is {site_status(new, it).text}")
+        for name, it in new.sites.items()
+        if it.health is not (old.sites[name].health if name in old.sites else Health.OK)
+    ]
+
+
 def _about_fleet(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
     facts = []
     for name, service in new.services.items():
@@ -108,6 +118,8 @@ def _is_green(state: ScreenState) -> bool:
     """
     incident = state.incident
     if incident is not None and not incident.closed_ms and incident.status != "acted":
+        return False
+    if new_outages(state):
         return False
     return bool(state.services) and all(
         service.health in (Health.OK, Health.WARN) for service in state.services.values()

@@ -4,6 +4,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
 from engine.stream.state import PROBE_SOURCE, Health, ScreenState
+from engine.stream.system_map import new_outages
 from engine.stream.uncounted_requests import why_uncounted
 
 __all__ = ["UserFacingHealth", "user_facing_health"]
@@ -49,11 +50,16 @@ def _are_requests_failing(state: ScreenState, service: str) -> bool:
 
 
 def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
-    """Return the user-facing health according to the synthetic probe.
+    """Return the user-facing health according to the probes of the sites and of ``[probe]``.
 
     Returns None if an SLO probe or request counts already measure it, or if the engine reports no
     telemetry sources.
     """
+    if down := new_outages(state):
+        word = (
+            f"{len(down)} of {len(state.sites)} sites down" if len(state.sites) > 1 else "failing"
+        )
+        return UserFacingHealth(Health.BROKEN, word, min(it.since_ms for it in down), down[0].proxy)
     told = [it for it in state.links.values() if it.health is not None]
     if told:
         row = max(told, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN))
@@ -71,6 +77,10 @@ def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
     if state.slo is not None or is_counted or not state.sources:
         return None
     source = state.sources.get(PROBE_SOURCE)
+    if source is None and state.sites:
+        up = sum(it.health is Health.OK for it in state.sites.values())
+        health = Health.OK if up == len(state.sites) else Health.UNKNOWN
+        return UserFacingHealth(health, f"{up} of {len(state.sites)} sites up")
     if source is None:
         remedy = (
             'add a [probe] section to your settings, with url = "http://…/" for the page '

@@ -18,6 +18,7 @@ from controlroom.window.cards import (
     votes_bar,
     wrapped,
 )
+from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.missing import MissingDelivery
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import (
@@ -36,6 +37,7 @@ from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
 from engine.stream.labels import author_label, event_label, phase_label
 from engine.stream.state import IncidentRow, LinkRow, ScreenState, ServiceRow
+from engine.stream.system_map import site_figures, status_of
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
 _MAX_AGENT_ENTRIES = 6
@@ -55,7 +57,7 @@ def details(thing: str, frame: SceneFrame, message: TimedMessage | None = None) 
         case "agent":
             return _agent(name, frame)
         case "service":
-            return _service(name, frame.state)
+            return _service(name, frame.state) or _map_object(name, frame.state)
         case "link":
             row = frame.state.links.get(name)
             return _link(row) if row is not None else None
@@ -175,6 +177,25 @@ def _service(name: str, state: ScreenState) -> Card | None:
             *wrapped(entry.text, most=4),
         ]
     return Card("SERVICE", tuple(rows), status.colour)
+
+
+def _map_object(key: str, state: ScreenState) -> Card | None:
+    """Return the card of a site or an external dependency."""
+    kind, name = kind_and_name(key)
+    if name not in (state.sites if kind == "site" else state.externals):
+        return None
+    status = status_of(state, kind, name)
+    look = HEALTH[status.health]
+    rows: list[Row] = [text(name, INK, large=True), *wrapped(f"{look.glyph} {status.text}", most=4)]
+    if kind == "external":
+        calls = state.map.connections if state.map else ()
+        rows += _section("called by", [caller for caller, callee in calls if callee == name])
+        return Card("EXTERNAL DEPENDENCY", tuple(rows), look.colour)
+    site = state.sites[name]
+    figures = zip(("latency", "up in 24 h", "traffic"), site_figures(site), strict=True)
+    rows += [fact(label, it or "not measured") for label, it in figures]
+    rows += _section("served by", [*site.backends, site.proxy])
+    return Card("SITE", tuple(rows), look.colour)
 
 
 def _traffic(row: ServiceRow | LinkRow) -> list[Row]:

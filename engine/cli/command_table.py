@@ -278,6 +278,16 @@ COMMANDS = (
         "add_list_arguments",
     ),
     Command(
+        "status",
+        "show the health of every site, service and external dependency, and the open incidents",
+        "engine.cli.status",
+        (
+            "status",
+            "status --connect shop",
+            "status --json    # exit code: 0 healthy, 1 warning, 2 critical, 3 unknown",
+        ),
+    ),
+    Command(
         "mute",
         "silence a site, a service or a warning, or list the mutes and known problems",
         "engine.cli.mute",
@@ -769,6 +779,7 @@ GROUPS = {
 HEADINGS = {
     "Get started": ("demo", "inspect", "connect", "backtest"),
     "On call": (
+        "status",
         "console",
         "web",
         "window",

@@ -26,6 +26,7 @@ from engine.server.notifier_client import notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
+from engine.stream.system_map import STATE_WORDS, site_status, sites_in_order
 from engine.telemetry.samples import USERS
 from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
@@ -64,6 +65,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from (_unparsed_lines(row) for row in state.sources.values() if row.unread)
     for row in state.questions.values():
         yield DoctorFinding("unknown service", DoctorStatus.WARN, row.text, row.order)
+    yield from site_findings(state)
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
     paths = DataPaths(root)
@@ -76,6 +78,18 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from node_findings(state)
     yield _check_notifications(paths)
     yield from _paging(state, paths)
+
+
+def site_findings(state: ScreenState) -> Iterator[DoctorFinding]:
+    """Yield the state of each site, and a warning for each machine without current check results."""
+    for sentence in state.map.stale if state.map else ():
+        yield DoctorFinding("check", DoctorStatus.WARN, plain(sentence))
+    for site in sites_in_order(state):
+        detail = f"{plain(site.name):<28} {plain(site_status(state, site).text)}"
+        if site.health is Health.BROKEN or site.is_stale:
+            yield DoctorFinding("site", DoctorStatus.WARN, detail, f"{COMMAND} status")
+        else:
+            yield DoctorFinding("site", STATUSES[site.health], detail)
 
 
 def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
@@ -154,6 +168,9 @@ def _service(row: ServiceRow) -> DoctorFinding:
     if row.seen_by:
         at = f" on {row.place}" if row.place else ""
         detail = f"{row.name:<28} monitored{at} through {row.seen_by}; {hand}"
+        if row.health in (Health.WARN, Health.BROKEN):
+            detail += f"; now {STATE_WORDS[row.health]}" + (row.note and f": {plain(row.note)}")
+            return DoctorFinding("service", DoctorStatus.WARN, detail, f"{COMMAND} status")
         return DoctorFinding("service", DoctorStatus.OK, detail)
     if row.place:
         detail = (

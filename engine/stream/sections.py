@@ -11,16 +11,19 @@ from engine.stream.state import (
     ChangeRow,
     DeployRow,
     DrillRow,
+    ExternalRow,
     GapRow,
     HostRow,
     IncidentRow,
     LedgerRow,
     LinkRow,
+    MapRow,
     MuteRow,
     MuteTargetRow,
     NodeRow,
     QuestionRow,
     ServiceRow,
+    SiteRow,
     SloRow,
     SourceRow,
     StreamRow,
@@ -62,6 +65,9 @@ class Section(IntEnum):
     GAPS = 21
     MUTES = 22
     MUTE_TARGETS = 23
+    MAP = 24
+    SITES = 25
+    EXTERNALS = 26
 
 
 SINGLES: dict[Section, type[StreamRow]] = {
@@ -69,6 +75,7 @@ SINGLES: dict[Section, type[StreamRow]] = {
     Section.SLO: SloRow,
     Section.DRILL: DrillRow,
     Section.INCIDENT: IncidentRow,
+    Section.MAP: MapRow,
 }
 TABLES: dict[Section, type[StreamRow]] = {
     Section.SERVICES: ServiceRow,
@@ -86,6 +93,8 @@ TABLES: dict[Section, type[StreamRow]] = {
     Section.GAPS: GapRow,
     Section.MUTES: MuteRow,
     Section.MUTE_TARGETS: MuteTargetRow,
+    Section.SITES: SiteRow,
+    Section.EXTERNALS: ExternalRow,
 }
 LISTS: dict[Section, type[StreamRow]] = {
     Section.TIMELINE: TimelineEntry,

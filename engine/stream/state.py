@@ -531,6 +531,66 @@ class GapRow(StreamRow, frozen=True):
     """The setting or command that closes the gap."""
 
 
+class SiteRow(StreamRow, frozen=True):
+    """The health of one site. A figure that is not measured is null."""
+
+    name: str
+    health: Health
+    detail: str = ""
+    """The last probe's result, or why there is none. This is untrusted text."""
+    is_stale: bool = False
+    """Whether the health is unknown because there is no current result."""
+    since_ms: int = 0
+    latency_ms: int | None = None
+    availability_permille: int | None = None
+    """The share of the monitored time in the last 24 hours in which the site was up."""
+    requests: int | None = None
+    """The visitors' requests in the last five minutes."""
+    failed: int = 0
+    incident: str = ""
+    """The key of the site's open incident, or empty."""
+    proxy: str = ""
+    backends: tuple[str, ...] = ()
+    failing_services: tuple[str, ...] = ()
+    """While the site is down, the services that should serve it. This is not a diagnosis."""
+    node: str = ""
+
+
+class ExternalRow(StreamRow, frozen=True):
+    """The health of one external dependency, as its callers' sockets show it."""
+
+    name: str
+    health: Health
+    detail: str
+
+
+class MapLine(msgspec.Struct, frozen=True):
+    """One line of the map's tree. The texts are untrusted."""
+
+    branch: str
+    """The drawing before the name, with three characters for each level. Empty for a root."""
+    kind: str
+    """``site``, ``service``, ``external`` or ``route``."""
+    name: str
+    detail: str
+
+    @property
+    def depth(self) -> int:
+        return len(self.branch) // 3
+
+
+class MapRow(StreamRow, frozen=True):
+    """The structure of the fleet. It has no health, so it rarely changes."""
+
+    lines: tuple[MapLine, ...] = ()
+    connections: tuple[tuple[str, str], ...] = ()
+    """Each caller with a service or an external dependency that it calls."""
+    omissions: tuple[str, ...] = ()
+    """What was left out, and why."""
+    stale: tuple[str, ...] = ()
+    """One sentence for each machine whose check results are missing or stale."""
+
+
 class ScreenState(msgspec.Struct, frozen=True):
     """The complete state that a UI client displays. ``engine.stream.state_delta`` applies deltas to it."""
 
@@ -573,6 +633,9 @@ class ScreenState(msgspec.Struct, frozen=True):
     """The mutes and the known problems, by target."""
     mute_targets: dict[str, MuteTargetRow] = {}
     """The sites, services and warnings that can be muted, by target."""
+    map: MapRow | None = None
+    sites: dict[str, SiteRow] = {}
+    externals: dict[str, ExternalRow] = {}
 
     @property
     def unmuted_warnings(self) -> list[WarningRow]:

@@ -36,6 +36,8 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
     gaps, gone_gaps = _changed_rows(old.gaps, new.gaps)
     mutes, gone_mutes = _changed_rows(old.mutes, new.mutes)
     mute_targets, gone_mute_targets = _changed_rows(old.mute_targets, new.mute_targets)
+    sites, gone_sites = _changed_rows(old.sites, new.sites)
+    externals, gone_externals = _changed_rows(old.externals, new.externals)
     dropped_entries, entries = list_delta(old.timeline, new.timeline)
     dropped_batches, batches = list_delta(old.ledger, new.ledger)
     return StateChanges(
@@ -77,6 +79,11 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
         gone_mutes=gone_mutes,
         mute_targets=mute_targets,
         gone_mute_targets=gone_mute_targets,
+        map=_changed(old.map, new.map),
+        sites=sites,
+        gone_sites=gone_sites,
+        externals=externals,
+        gone_externals=gone_externals,
     )
 
 
@@ -106,6 +113,9 @@ def apply(state: ScreenState, changes: StateChanges) -> ScreenState:
         gaps=_merged(state.gaps, changes.gaps, changes.gone_gaps),
         mutes=_merged(state.mutes, changes.mutes, changes.gone_mutes),
         mute_targets=_merged(state.mute_targets, changes.mute_targets, changes.gone_mute_targets),
+        map=_kept(state.map, changes.map),
+        sites=_merged(state.sites, changes.sites, changes.gone_sites),
+        externals=_merged(state.externals, changes.externals, changes.gone_externals),
     )
 
 

@@ -26,17 +26,20 @@ from engine.stream.state import (
     ChangeRow,
     DeployRow,
     DrillRow,
+    ExternalRow,
     GapRow,
     HostRow,
     IncidentRow,
     LedgerRow,
     LinkRow,
+    MapRow,
     MuteRow,
     MuteTargetRow,
     NodeRow,
     QuestionRow,
     ScreenState,
     ServiceRow,
+    SiteRow,
     SloRow,
     SourceRow,
     SwarmRow,
@@ -170,6 +173,11 @@ class StateChanges(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_mutes: tuple[str, ...] = ()
     mute_targets: dict[str, MuteTargetRow] = {}
     gone_mute_targets: tuple[str, ...] = ()
+    map: MapRow | msgspec.UnsetType | None = msgspec.UNSET
+    sites: dict[str, SiteRow] = {}
+    gone_sites: tuple[str, ...] = ()
+    externals: dict[str, ExternalRow] = {}
+    gone_externals: tuple[str, ...] = ()
 
     @property
     def only_time(self) -> bool:

@@ -35,7 +35,7 @@ class _Tree:
         self._services = {it.name: it for it in system_map.services}
         self._calls: dict[str, list[Connection]] = defaultdict(list)
         routed = {(it.proxy, name) for it in system_map.sites for name in it.callees}
-        for it in system_map.connections:
+        for it in sorted(system_map.connections, key=lambda it: it.callee):
             if (it.caller, it.callee) not in routed:
                 self._calls[it.caller].append(it)
 
@@ -46,6 +46,7 @@ class _Tree:
                 first.setdefault(it.upstreams or it.kind, it)
         port = f" on port {site.address.port}" if site.address else ""
         detail = f"{site.proxy}, {'HTTPS' if site.is_tls else 'HTTP'}{port}"
+        detail += f"; on node {site.node}" if site.node else ""
         return TreeNode(
             "site",
             site.name,
@@ -96,6 +97,7 @@ class _Tree:
         yield ", ".join(texts[:MAX_LISTENERS_SHOWN]) + (f" and {more} more" if more > 0 else "")
         yield "job" if service.is_job else ""
         yield f"{len(service.instances)} instances" if len(service.instances) > 1 else ""
+        yield "monitored only" if service.is_monitored_only else ""
         yield f"on node {service.node}" if service.node else ""
 
 
@@ -103,15 +105,24 @@ def tree_lines(
     roots: Sequence[TreeNode], state_of: Callable[[TreeNode], str] = lambda _: ""
 ) -> Iterator[str]:
     """Yield the lines of a tree. ``state_of`` gives the text that follows a node's name."""
+    return (branch + line_text(it.name, state_of(it), it.detail) for branch, it in branches(roots))
 
-    def lines(node: TreeNode, first: str, rest: str) -> Iterator[str]:
-        parts = (node.name, state_of(node), node.detail and f"({node.detail})")
-        yield first + _printable("  ".join(filter(None, parts)))
+
+def branches(roots: Sequence[TreeNode]) -> Iterator[tuple[str, TreeNode]]:
+    """Yield each node from top to bottom, with the drawing that precedes its name."""
+
+    def walk(node: TreeNode, first: str, rest: str) -> Iterator[tuple[str, TreeNode]]:
+        yield first, node
         for number, it in enumerate(node.children, 1):
             branch, below = ("└─ ", "   ") if number == len(node.children) else ("├─ ", "│  ")
-            yield from lines(it, rest + branch, rest + below)
+            yield from walk(it, rest + branch, rest + below)
 
-    return (line for it in roots for line in lines(it, "", ""))
+    return (line for it in roots for line in walk(it, "", ""))
+
+
+def line_text(name: str, state: str = "", detail: str = "") -> str:
+    """Return the text of one line, without control characters."""
+    return _printable("  ".join(filter(None, (name, state, detail and f"({detail})"))))
 
 
 def omission_lines(omissions: Iterable[Omission]) -> Iterator[str]:

@@ -95,10 +95,11 @@ def figures(values: Iterable[tuple[str, str]]) -> str:
     return f'<dl class="figures">{"".join(tiles)}</dl>'
 
 
-def health_badge(health: str) -> str:
+def health_badge(health: str, word: str = "") -> str:
     """Render a value of ``Health`` as a symbol and a word, so that colour is not the only signal."""
     known = Health(health) if health in _HEALTH_LABELS else Health.UNKNOWN
-    symbol, word = _HEALTH_LABELS[known]
+    symbol, usual = _HEALTH_LABELS[known]
+    word = word or usual
     return f'<span class="badge {known}"><span aria-hidden="true">{symbol}</span> {word}</span>'
 
 

@@ -1,4 +1,4 @@
-"""The overview page: open incidents, services, hosts, warnings, changes and gaps. No I/O."""
+"""The overview page: open incidents, sites, services, the map, hosts, warnings, changes and gaps. No I/O."""
 
 from collections.abc import Iterable
 from datetime import tzinfo
@@ -13,6 +13,7 @@ from engine.stream.state import (
     ServiceRow,
     TrendRow,
 )
+from engine.stream.system_map import state_counts
 from engine.summary.formatting import capitalize_first
 from engine.web.chart import (
     Series,
@@ -37,6 +38,7 @@ from engine.web.layout import (
     text,
     timed,
 )
+from engine.web.map_cards import map_card, sites_card
 
 MAX_CHARTED_SERVICES = 40
 """The number of services with sparklines. The others get one line each, which keeps the page small."""
@@ -54,6 +56,8 @@ def overview_page(
     title = count if incidents else "Status unknown" if warning else "No open incidents"
     healthy = sum(it.health is Health.OK for it in services)
     facts = [f"{healthy} of {len(services)} services healthy"]
+    if state.sites:
+        facts.insert(0, f"Sites: {state_counts(it.health for it in state.sites.values())}")
     if state.agents:
         agents = sum(it.health is Health.OK for it in state.agents.values())
         facts.append(f"{agents} of {len(state.agents)} agents healthy")
@@ -69,20 +73,23 @@ def overview_page(
         for it in state.unmuted_warnings
     )
     gaps = (paragraph(it.summary) + paragraph(it.remedy, "hint") for it in state.gaps.values())
+    omissions = map(paragraph, state.map.omissions if state.map else ())
     disabled = " disabled" if warning else ""
     parts = {
         "heading": f"<h1>{title}</h1>{paragraph(' · '.join(facts), 'hint')}"
         + "".join(paragraph(capitalize_first(it), "banner warn") for it in state.notices),
         "incidents": "".join(incident_card(it, state, zone) for it in incidents),
-        "primary": card(
+        "primary": sites_card(state)
+        + card(
             "Services",
             items(charted, "rows services") + table(("Other services", "Health"), others),
         ),
         "secondary": card("Warnings", items(warnings))
+        + map_card(state)
         + card("Mutes and known problems", mutes)
         + card("Hosts", table(("Host", "CPU", "Memory", "Disk"), map(_host, state.hosts.values())))
         + card("Recent changes", change_list(state.changes.values(), zone))
-        + card("Not monitored", items(gaps)),
+        + card("Not monitored", items((*gaps, *omissions))),
         "fleet": card(
             "Automation", controls and f'<fieldset id="controls"{disabled}>{controls}</fieldset>'
         ),

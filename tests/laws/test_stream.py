@@ -34,17 +34,21 @@ from engine.stream.state import (
     ChangeRow,
     DeployRow,
     DrillRow,
+    ExternalRow,
     GapRow,
     Health,
     HostRow,
     LedgerRow,
     LinkRow,
+    MapLine,
+    MapRow,
     MuteRow,
     MuteTargetRow,
     NodeRow,
     QuestionRow,
     ScreenState,
     ServiceRow,
+    SiteRow,
     SloRow,
     SourceRow,
     SwarmRow,
@@ -168,6 +172,24 @@ states = st.builds(
     hosts=_tables(st.builds(HostRow, names, st.sampled_from(Health), *[small] * 3, names, names)),
     mutes=_tables(st.builds(MuteRow, *[names] * 7, small, st.lists(names, max_size=2).map(tuple))),
     mute_targets=_tables(st.builds(MuteTargetRow, *[names] * 4, st.booleans())),
+    map=st.none()
+    | st.builds(
+        MapRow,
+        *(
+            st.lists(it, max_size=3).map(tuple)
+            for it in (st.builds(MapLine, *[names] * 4), st.tuples(names, names), names)
+        ),
+    ),
+    sites=_tables(
+        st.builds(
+            SiteRow,
+            names,
+            st.sampled_from(Health),
+            latency_ms=st.none() | small,
+            backends=st.lists(names, max_size=2).map(tuple),
+        )
+    ),
+    externals=_tables(st.builds(ExternalRow, names, st.sampled_from(Health), names)),
     gaps=_tables(st.builds(GapRow, *[names] * 4)),
     beside=_tables(
         st.builds(
@@ -262,6 +284,7 @@ FIRST_WIDTHS = {
     "gaps": 4,
     "mutes": 9,
     "mute_targets": 5,
+    "map": 4, "sites": 14, "externals": 3,
 }  # fmt: skip
 
 

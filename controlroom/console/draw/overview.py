@@ -224,10 +224,12 @@ def mute_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[Styl
 
 def gap_lines(state: ScreenState, width: int) -> list[StyledLine]:
     """Return what is not monitored, each item with its remedy."""
+    gaps = [(it.id, it.summary, it.remedy) for it in state.gaps.values()]
+    gaps += [(it, it, "") for it in (state.map.omissions if state.map else ())]
     return [
         line
-        for row in state.gaps.values()
-        for line in _item(row.id, Health.UNKNOWN, row.summary, row.remedy, width)
+        for key, summary, remedy in gaps
+        for line in _item(key, Health.UNKNOWN, summary, remedy, width)
     ]
 
 

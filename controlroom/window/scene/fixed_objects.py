@@ -21,6 +21,7 @@ from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.incident import ACTUATOR
 from controlroom.window.scene.incident_timing import IncidentTiming
 from controlroom.window.scene.kept import drill as drill
+from controlroom.window.scene.map_objects import SHAPES, kind_and_name
 from controlroom.window.scene.palette import (
     BAD,
     DIM,
@@ -179,6 +180,7 @@ def services(
         health = row.health if row is not None else Health.UNKNOWN
         shown = dim(f"service:{name}")
         hue = _SERVICE_COLOUR if row is not None or name in callers else DIM
+        hue = _KIND_COLOURS.get(kind_and_name(name)[0], hue)
         hue = BAD if health is Health.BROKEN and row is not None else hue
         colours[i] = (*(int(part * (0.25 + 0.75 * shown)) for part in hue), 255)
         if row is None:
@@ -202,11 +204,18 @@ def services(
         plan.places,
         colours,
         plan.size,
-        np.array([1 if name not in rows else 0 for name in plan.names], np.uint8),
+        np.array(
+            [
+                1 if name not in rows else SHAPES.get(kind_and_name(name)[0], 0)
+                for name in plan.names
+            ],
+            np.uint8,
+        ),
     )
 
 
 _SERVICE_COLOUR = (62, 108, 184)
+_KIND_COLOURS = {"site": (70, 160, 170), "external": (150, 120, 180)}
 
 
 def holds_certificate(it: IncidentTiming | None, t_s: float) -> bool:

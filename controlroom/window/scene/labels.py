@@ -20,6 +20,7 @@ from controlroom.window.scene.label_layout import (
     PlacedLabel,
     place_labels,
 )
+from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.messages import MessageFate
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import (
@@ -37,6 +38,7 @@ from controlroom.window.scene.palette import (
 )
 from engine.stream.labels import phase_label
 from engine.stream.state import AgentRow, Health, ServiceRow
+from engine.stream.system_map import status_of
 
 __all__ = ["Label", "PlacedLabel", "labels", "place_labels"]
 
@@ -226,6 +228,9 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     for i, name in enumerate(floor.names):
         row = frame.state.services.get(name)
         anchor, reach = _tuple(floor.places[i]), 0.82 * floor.size
+        if kind_and_name(name)[0] != "service":
+            found.append(_map_label(frame, name, anchor, reach))
+            continue
         if row is None:
             found.append(
                 Label(
@@ -260,6 +265,26 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
             )
         )
     return found
+
+
+def _map_label(
+    frame: SceneFrame, key: str, anchor: tuple[float, float, float], reach: float
+) -> Label:
+    """Return the label of a site or an external dependency."""
+    kind, name = kind_and_name(key)
+    status = status_of(frame.state, kind, name)
+    look, is_down = HEALTH[status.health], status.health is Health.BROKEN
+    return Label(
+        f"service:{key}",
+        anchor,
+        f"{look.glyph} {_short(name)}",
+        " · ".join(filter(None, (kind, status.word, status.mute_label))),
+        look.colour if is_down else INK,
+        2 if is_down else 6,
+        (LabelSide.LEFT, LabelSide.RIGHT) if kind == "site" else (LabelSide.BELOW, LabelSide.ABOVE),
+        DIM,
+        1.5 * reach,
+    )
 
 
 def _service_subtitle(row: ServiceRow) -> str:

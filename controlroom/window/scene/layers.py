@@ -14,6 +14,7 @@ from controlroom.window.scene.bands import ArcTable, Bands
 from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
+from controlroom.window.scene.map_objects import FloorRows, floor_rows
 from controlroom.window.scene.votes import RoundTally
 from engine.stream.state import ScreenState
 
@@ -68,30 +69,33 @@ class FleetLayer:
 
     def follow(self, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the fleet's geometry if the services, their links or the highlighted objects changed."""
-        if not self._changed.by(state.services, state.links, focus):
+        if not self._changed.by(
+            state.services, state.links, state.sites, state.externals, state.map, state.mutes, focus
+        ):
             return
-        self._stand(state)
+        rows = floor_rows(state)
+        self._stand(rows)
         plan = self.plan
         dim = np.array([dim_of(focus, f"link:{a}>{b}") for a, b in plan.links])
-        self.beads = traffic.beads(plan, state.links, dim)
+        self.beads = traffic.beads(plan, rows.links, dim)
         for buffer in (self._bodies, self._links, self._floor, self._crosses):
             buffer.begin()
-        traffic.draw_links(plan, state.links, self._links, dim)
+        traffic.draw_links(plan, rows.links, self._links, dim)
         callers = {caller for caller, _ in plan.links}
         fixed_objects.services(
-            plan, state.services, callers, self._bodies, self._crosses, self._bands,
+            plan, rows.bodies, callers, self._bodies, self._crosses, self._bands,
             lambda name: dim_of(focus, name),
         )  # fmt: skip
         self._bands.draw(self._floor, _EAST, _NORTH)
         for buffer in (self._bodies, self._links, self._floor):
             buffer.end()
 
-    def _stand(self, state: ScreenState) -> None:
-        calls = tuple((row.caller, row.callee) for row in state.links.values())
-        names = (tuple(state.services), calls)
+    def _stand(self, rows: FloorRows) -> None:
+        calls = tuple((row.caller, row.callee) for row in rows.links.values())
+        names = (tuple(rows.bodies), calls)
         if names != self._names:
             self._names = names
-            self.plan = lay_out_fleet(state.services, calls, CurveBuffer.POINTS)
+            self.plan = lay_out_fleet(rows.bodies, calls, CurveBuffer.POINTS)
 
     def draw(self, t_s: float, splats: PointBuffer, heads: PointBuffer, *, still: bool) -> None:
         """Draw the per-frame parts: the moving traffic and the markers above the services."""

@@ -26,6 +26,7 @@ from controlroom.window.scene.layers import (
     RingPositions,
     dim_of,
 )
+from controlroom.window.scene.map_objects import MAX_EXTERNALS, MAX_SITES
 from controlroom.window.scene.messages import MessageRows, MessageTable
 from controlroom.window.scene.missing import MissingDelivery
 from controlroom.window.scene.votes import RoundTally, tallies_equal, tally
@@ -205,7 +206,7 @@ class SceneModel:
         return SceneFrame(
             t_s, state, plan, at, outside, self._fleet.plan, it, counted, rows, heads,
             self._wells(state), self._turns.turning(t_s), self._messages.reasons,
-            self._messages.lacks, self._messages.contradictions, self._folded(rows),
+            self._messages.lacks, self._messages.contradictions, self._folded(rows, state),
         )  # fmt: skip
 
     def _sit(self, t_s: float) -> tuple[Floats, Floats, float]:
@@ -280,7 +281,7 @@ class SceneModel:
         place: Floats = self._at[row]
         return place
 
-    def _folded(self, rows: MessageRows) -> dict[str, int]:
+    def _folded(self, rows: MessageRows, state: ScreenState) -> dict[str, int]:
         buffers, floor = self.buffers, self._fleet.plan
         counts = {
             "messages drawn together": int(np.maximum(rows.records - 1, 0).sum()),
@@ -289,6 +290,8 @@ class SceneModel:
             else 0,
             "beads": self._fleet.beads.left,
             "services": floor.folded_services,
+            "sites": max(0, len(state.sites) - MAX_SITES),
+            "external dependencies": max(0, len(state.externals) - MAX_EXTERNALS),
             "links": floor.folded_links,
             "splats": buffers.splats.dropped,
             "heads": buffers.heads.dropped,

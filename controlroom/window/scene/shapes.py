@@ -189,8 +189,8 @@ def agents(*, plain: bool) -> list[vtkPolyData]:
 
 
 def services() -> list[vtkPolyData]:
-    """Return the meshes of a service and of an external caller."""
-    return [prism(6, 0.42), prism(28, 0.24)]
+    """Return the meshes of a service, an external caller, a site and an external dependency."""
+    return [prism(6, 0.42), prism(28, 0.24), prism(4, 0.24), prism(3, 0.42)]
 
 
 def actuator() -> vtkPolyData:

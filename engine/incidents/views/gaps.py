@@ -42,8 +42,9 @@ def gap_rows(
 ) -> dict[str, GapRow]:
     """Return the gaps in monitoring by id, most important first. The demo has no ``settings``."""
     has_started = settings is not None and window.watched_ms(state.at_ms) >= STARTUP_MS
+    is_probed = any(it.health is not Health.UNKNOWN for it in state.sites.values())
     gaps = [
-        *(_probe_gap(settings) if settings is not None else ()),
+        *(_probe_gap(settings) if settings is not None and not is_probed else ()),
         *_silent_sources(state),
         *_unavailable_checks(reports),
         *(_service_gaps(state, settings, window) if settings is not None and has_started else ()),

@@ -62,6 +62,7 @@ class ReplayOverlay:
             sources=seen.sources,
             nodes=seen.nodes,
             hosts=seen.hosts,
+            mutes=seen.mutes,
             trends=self._trends.rows,
         )
 

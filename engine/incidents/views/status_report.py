@@ -1,0 +1,175 @@
+"""The output of ``status``, as text and as JSON. No I/O."""
+
+from collections.abc import Iterable, Iterator
+from enum import IntEnum
+
+from engine.core.installation import COMMAND
+from engine.stream.labels import status_label
+from engine.stream.mutes import describe_mute
+from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState
+from engine.stream.system_map import (
+    MapStatus,
+    line_status,
+    site_figures,
+    site_status,
+    sites_in_order,
+    state_counts,
+    status_of,
+)
+from engine.topology.tree import line_text
+
+_SYMBOLS = {Health.OK: "✓", Health.WARN: "▲", Health.BROKEN: "✗", Health.UNKNOWN: "?"}
+
+
+class FleetStatus(IntEnum):
+    """The overall result. The values are exit codes, with the meanings of a Nagios plugin's."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+def fleet_status(state: ScreenState) -> FleetStatus:
+    """Return the overall result. What is muted or a known problem does not count."""
+    services = _unmuted(status_of(state, "service", it) for it in state.services)
+    sites = _unmuted(site_status(state, it) for it in state.sites.values())
+    if Health.BROKEN in services | sites or any(
+        not _is_muted(state, it) for it in _incidents(state)
+    ):
+        return FleetStatus.CRITICAL
+    is_stale = _map(state).stale or any(it.is_stale for it in state.sites.values())
+    if is_stale or Health.UNKNOWN in services or state.swarm is None:
+        return FleetStatus.UNKNOWN
+    is_waiting = any(it.health is Health.BROKEN for it in state.externals.values())
+    if Health.WARN in services or is_waiting or state.unmuted_warnings or not state.swarm.ready:
+        return FleetStatus.WARNING
+    return FleetStatus.OK
+
+
+def status_lines(state: ScreenState) -> Iterator[str]:
+    """Yield a summary, the map with its health, what needs attention, and what is not known."""
+    system_map, incidents = _map(state), _incidents(state)
+    counts = {
+        "Sites": state_counts(it.health for it in state.sites.values()),
+        "Services": state_counts(it.health for it in state.services.values()),
+        "Open incidents": str(len(incidents)),
+        "Warnings": len(state.unmuted_warnings),
+        "Muted or known": len(state.mutes),
+    }
+    yield " ".join(
+        (f"{fleet_status(state).name}.", *(f"{key}: {it}." for key, it in counts.items() if it))
+    )
+    yield from (f"{it} Run: {COMMAND} doctor" for it in system_map.stale)
+    if state.swarm is not None and not state.swarm.ready:
+        yield "The agents have no quorum, so no incident can open."
+    yield ""
+    for line in system_map.lines:
+        yield line.branch + line_text(line.name, _state_text(state, line), line.detail)
+    sections = {
+        "mutes and known problems": [
+            f"{it.statement} ({describe_mute(it)})" for it in state.mutes.values()
+        ],
+        "open incidents": [line for it in incidents for line in _incident_lines(state, it)],
+        "warnings": [
+            it.statement + (it.mute_id and f" (id {it.mute_id})") for it in state.unmuted_warnings
+        ],
+        "notices": list(state.notices),
+        "left out": list(system_map.omissions),
+        "not checked": [
+            f"{it.summary.removeprefix('Not checked: ')}. {it.remedy}" for it in state.gaps.values()
+        ],
+    }
+    for title, lines in sections.items():
+        if lines:
+            yield from ("", f"{title}:", *(f"  {line_text(it)}" for it in lines))
+
+
+def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
+    """Return the value that ``--json`` prints. It has the same keys if the engine does not respond."""
+    system_map = _map(state)
+
+    def entry(kind: str, name: str) -> dict[str, object]:
+        it = status_of(state, kind, name)
+        return {"name": name, "state": it.word, "detail": it.detail, "is_muted": bool(it.mute)}
+
+    figures = ("latency_ms", "availability_permille", "requests", "failed")
+    columns = ("is_stale", "since_ms", *figures, "incident", "proxy", "backends", "node")
+    return {
+        "status": fleet_status(state).name.lower(),
+        "error": error,
+        "at_ms": state.at_ms,
+        "stale": system_map.stale,
+        "sites": [
+            entry("site", it.name) | {key: getattr(it, key) for key in columns}
+            for it in sites_in_order(state)
+        ],
+        "services": [entry("service", it) for it in sorted(state.services)],
+        "externals": [entry("external", it) for it in sorted(state.externals)],
+        "tree": [
+            {"depth": it.depth, "kind": it.kind, "name": it.name, "detail": it.detail}
+            for it in system_map.lines
+        ],
+        "connections": [
+            {"caller": caller, "callee": callee} for caller, callee in system_map.connections
+        ],
+        "mutes": list(state.mutes.values()),
+        "incidents": [
+            {
+                "key": it.key,
+                "headline": _headline(it),
+                "status": status_label(it.status),
+                "opened_ms": it.opened_ms,
+                "needs_approval": it.needs_approval,
+                "is_muted": _is_muted(state, it),
+            }
+            for it in _incidents(state)
+        ],
+        "warnings": state.unmuted_warnings,
+        "notices": state.notices,
+        "left_out": system_map.omissions,
+        "not_checked": list(state.gaps.values()),
+    }
+
+
+def _map(state: ScreenState) -> MapRow:
+    """Return the map or, for an engine of an earlier release, a list of the services."""
+    lines = tuple(MapLine("", "service", it, "") for it in sorted(state.services))
+    why = f"sites: This engine reports no map. On its host, run: {COMMAND} admin upgrade"
+    return state.map or MapRow(lines, omissions=(why,) if lines else ())
+
+
+def _unmuted(statuses: Iterable[MapStatus]) -> set[Health]:
+    return {it.health for it in statuses if it.mute is None}
+
+
+def _state_text(state: ScreenState, line: MapLine) -> str:
+    if (status := line_status(state, line)) is None:
+        return ""
+    parts = [f"{_SYMBOLS[status.health]} {status.text}"]
+    if line.kind == "site" and (site := state.sites.get(line.name)):
+        latency, availability, traffic = site_figures(site)
+        parts += [latency, availability and f"{availability} available", traffic]
+    return ", ".join(filter(None, parts))
+
+
+def _incidents(state: ScreenState) -> list[IncidentRow]:
+    rows = (it for it in (state.incident, *state.beside.values()) if it and not it.closed_ms)
+    return sorted(rows, key=lambda it: it.opened_ms)
+
+
+def _is_muted(state: ScreenState, incident: IncidentRow) -> bool:
+    return any(incident.key in it.incidents for it in state.mutes.values())
+
+
+def _headline(incident: IncidentRow) -> str:
+    return incident.brief.headline if incident.brief else incident.title
+
+
+def _incident_lines(state: ScreenState, incident: IncidentRow) -> Iterator[str]:
+    number = incident.key.rpartition("#")[2]
+    stage = incident.brief.state if incident.brief else status_label(incident.status)
+    muted = ", muted" if _is_muted(state, incident) else ""
+    minutes = max(0, state.at_ms - incident.opened_ms) // 60_000
+    yield f"#{number} {_headline(incident)}"
+    yield f"   {stage}{muted}, open for {minutes or '<1'} min. Run: {COMMAND} incident show {number}"

@@ -1,0 +1,146 @@
+"""The order, health and texts of sites and of the map, which all UI clients share. No I/O."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from engine.core.types import MuteKind, MuteOrigin
+from engine.stream.state import Health, MapLine, MuteRow, ScreenState, SiteRow
+
+STATE_WORDS = {
+    Health.BROKEN: "down",
+    Health.WARN: "degraded",
+    Health.UNKNOWN: "unknown",
+    Health.OK: "up",
+}
+"""The word for each health on the map, most urgent first."""
+TRAFFIC_MINUTES = 5
+_RANKS = {health: rank for rank, health in enumerate(STATE_WORDS)}
+
+
+class MapStatus(NamedTuple):
+    """The health of a site, a service or an external dependency."""
+
+    health: Health
+    detail: str = ""
+    mute: MuteRow | None = None
+    incident: str = ""
+
+    @property
+    def word(self) -> str:
+        return STATE_WORDS[self.health]
+
+    @property
+    def mute_label(self) -> str:
+        """``muted``, ``known problem`` or an empty string."""
+        if self.mute is None:
+            return ""
+        return "muted" if self.mute.origin == MuteOrigin.OPERATOR else "known problem"
+
+    @property
+    def text(self) -> str:
+        """The whole status, such as ``down: HTTP 502 [incident #3, muted]``."""
+        incident = self.incident and f"incident #{self.incident.rpartition('#')[2]}"
+        marks = ", ".join(filter(None, (incident, self.mute_label)))
+        return self.word + (self.detail and f": {self.detail}") + (marks and f" [{marks}]")
+
+    @property
+    def rank(self) -> tuple[bool, bool, int]:
+        """A sort key that puts new problems first, then muted ones, then what is healthy."""
+        return self.health in (Health.OK, Health.UNKNOWN), bool(self.mute), _RANKS[self.health]
+
+
+def site_status(state: ScreenState, site: SiteRow) -> MapStatus:
+    """Return a site's status. The mutes of the services that fail to serve it also cover the site."""
+    mute = state.mutes.get(MuteKind.SITE.target(site.name))
+    of_services = [state.mutes.get(MuteKind.SERVICE.target(it)) for it in site.failing_services]
+    if mute is None and of_services and all(of_services):
+        mute = of_services[0]
+    return MapStatus(site.health, site.detail, mute, site.incident)
+
+
+def outage_note(sites: Sequence[SiteRow]) -> str:
+    """Return the note of an otherwise healthy service whose ``sites`` are down."""
+    return f"site {sites[0].name} is down" if len(sites) == 1 else f"{len(sites)} sites are down"
+
+
+def down_sites_of(sites: Iterable[SiteRow], service: str) -> list[SiteRow]:
+    """Return the sites of ``service`` that are down."""
+    return [it for it in sites if service in it.failing_services]
+
+
+def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
+    """Return the status of a site, a service or an external dependency."""
+    if kind == "site" and name in state.sites:
+        return site_status(state, state.sites[name])
+    if kind == "external" and name in state.externals:
+        return MapStatus(state.externals[name].health, state.externals[name].detail)
+    if kind != "service" or (row := state.services.get(name)) is None:
+        return MapStatus(Health.UNKNOWN)
+    mute = state.mutes.get(MuteKind.SERVICE.target(name))
+    down = down_sites_of(state.sites.values(), name) if row.health is Health.WARN else []
+    if mute is None and down and row.note == outage_note(down):
+        mutes = [site_status(state, it).mute for it in down]
+        mute = mutes[0] if all(mutes) else None
+    return MapStatus(row.health, row.worked_on or row.note, mute)
+
+
+def line_status(state: ScreenState, line: MapLine) -> MapStatus | None:
+    """Return the status of a line of the map, or None for a route, which has no health."""
+    return None if line.kind == "route" else status_of(state, line.kind, line.name)
+
+
+def sites_in_order(state: ScreenState) -> list[SiteRow]:
+    """Return the sites, failing ones first and then by name."""
+    return sorted(state.sites.values(), key=lambda it: (site_status(state, it).rank, it.name))
+
+
+def new_outages(state: ScreenState) -> list[SiteRow]:
+    """Return the sites that are down, and neither muted nor known problems."""
+    down = (it for it in state.sites.values() if it.health is Health.BROKEN)
+    return [it for it in down if site_status(state, it).mute is None]
+
+
+def trees_in_order(state: ScreenState) -> list[list[MapLine]]:
+    """Return the lines of the map, grouped by their root. Trees with a failure come first."""
+    trees: list[list[MapLine]] = []
+    for line in state.map.lines if state.map else ():
+        if not (line.branch and trees):
+            trees.append([])
+        trees[-1].append(line)
+
+    def rank(tree: list[MapLine]) -> tuple[bool, bool]:
+        statuses = filter(None, (line_status(state, it) for it in tree))
+        down = [it for it in statuses if it.health is Health.BROKEN]
+        return not down, all(it.mute for it in down)
+
+    return sorted(trees, key=rank)
+
+
+def state_counts(healths: Iterable[Health]) -> str:
+    """Count the states, as in ``1 down, 5 up``."""
+    counts = Counter(healths)
+    return ", ".join(f"{counts[it]} {word}" for it, word in STATE_WORDS.items() if counts[it])
+
+
+def site_figures(site: SiteRow) -> tuple[str, str, str]:
+    """Format a site's latency, availability and traffic. What is not measured is empty."""
+    latency = availability = traffic = ""
+    if (ms := site.latency_ms) is not None:
+        latency = f"{ms or '<1'} ms" if ms < 1_000 else f"{ms / 1_000:.1f} s"
+    if site.availability_permille is not None:
+        availability = f"{site.availability_permille / 10:g}%"
+    if site.requests is not None:
+        rate = site.requests / TRAFFIC_MINUTES
+        traffic = f"{rate:.3g}/min" if rate < 600 else f"{rate / 60:.0f}/s"
+    return latency, availability, traffic
+
+
+def site_note(state: ScreenState, site: SiteRow) -> str:
+    """Return what needs attention about a site, or an empty string."""
+    parts = (
+        site_status(state, site).mute_label,
+        "" if site.health is Health.OK and ";" not in site.detail else site.detail,
+        f"{site.failed} of {site.requests} requests failed" if site.failed else "",
+    )
+    return "; ".join(filter(None, parts))

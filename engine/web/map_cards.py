@@ -1,0 +1,81 @@
+"""The overview's cards of the sites and of the map. No I/O."""
+
+from collections.abc import Sequence
+
+from engine.stream.state import Health, MapLine, ScreenState, SiteRow
+from engine.stream.system_map import (
+    STATE_WORDS,
+    line_status,
+    site_figures,
+    site_note,
+    sites_in_order,
+    state_counts,
+    trees_in_order,
+)
+from engine.web.layout import (
+    NOT_MEASURED,
+    card,
+    health_badge,
+    incident_number,
+    incident_url,
+    items,
+    service_link,
+    text,
+)
+
+UNFOLDED, MAX_UNFOLDED = 8, 20
+"""The number of entries before the rest is folded away. Sites that are down extend it."""
+
+
+def sites_card(state: ScreenState) -> str:
+    """Render the sites, failing ones first, or nothing if there are none."""
+    sites = sites_in_order(state)
+    count = min(MAX_UNFOLDED, max(UNFOLDED, sum(it.health is Health.BROKEN for it in sites)))
+    rows = [_site(state, it) for it in sites]
+    label = f"More sites: {state_counts(it.health for it in sites[count:])}"
+    return card("Sites", _folded(rows, count, "sites", label))
+
+
+def map_card(state: ScreenState) -> str:
+    """Render the map as trees, or nothing if the fleet has no sites."""
+    trees = [_tree(state, it) for it in trees_in_order(state)] if state.sites else []
+    return card("Map", _folded(trees, UNFOLDED, "tree", f"{len(trees) - UNFOLDED} more"))
+
+
+def _folded(entries: Sequence[str], count: int, css_class: str, label: str) -> str:
+    first, rest = (items(it, f"rows {css_class}") for it in (entries[:count], entries[count:]))
+    return first + (rest and f"<details><summary>{label}</summary>{rest}</details>")
+
+
+def _site(state: ScreenState, site: SiteRow) -> str:
+    note = site_note(state, site)
+    note = note and text(note)
+    if key := site.incident:
+        note = f'<a href="{incident_url(key)}">Incident #{text(incident_number(key))}</a> {note}'
+    figures = zip(site_figures(site), ("latency", "up in 24 h", "traffic"), strict=True)
+    return (
+        f"<div><b>{text(site.name)}</b>{health_badge(site.health, STATE_WORDS[site.health])}</div>"
+        + "".join(
+            f"<p>{text(it or NOT_MEASURED)} <small>{label}</small></p>" for it, label in figures
+        )
+        + (note and f"<small>{note}</small>")
+    )
+
+
+def _tree(state: ScreenState, lines: Sequence[MapLine]) -> str:
+    """Render a root and its descendants as nested lists."""
+    html, depth = _line(state, lines[0]), 0
+    for line in lines[1:]:
+        html += "<ul>" if line.depth > depth else "</li></ul>" * (depth - line.depth) + "</li>"
+        html += f"<li>{_line(state, line)}"
+        depth = line.depth
+    return html + "</li></ul>" * depth
+
+
+def _line(state: ScreenState, line: MapLine) -> str:
+    html = service_link(line.name) if line.kind == "service" else text(line.name)
+    notes = [line.detail]
+    if status := line_status(state, line):
+        html = f"<b>{html}</b> {health_badge(status.health, status.word)}"
+        notes[:0] = status.mute_label, "" if status.health is Health.OK else status.detail
+    return f"{html} <small>{text('; '.join(filter(None, notes)))}</small>"
