@@ -6,9 +6,10 @@ from engine.incidents.recorded_details import DetailKind, RecordedBrief
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.log_tail import LogTails
 from engine.stream.queries import LogQuery, ServiceDetails
-from engine.stream.state import GapRow, Health, IncidentRow, ScreenState
+from engine.stream.state import GapRow, Health, IncidentRow, MapRow, ScreenState
 
 INTERVAL_MS = 5_000
+SITES_INTERVAL_MS = 30_000
 AFTER_CLOSE_MS = 30_000
 DETAILED_FOR_MS = 900_000
 """After this time, only an incident's new stages are stored, as it may wait for hours."""
@@ -33,6 +34,9 @@ class DetailRecorder:
         self._cursors: dict[str, int] = {}
         self._gaps: dict[str, GapRow] | None = None
         self._services_ms = 0
+        self._map: MapRow | None = None
+        self._map_states: tuple[object, object] = ({}, set())
+        self._sites_ms = 0
 
     def see(self, state: ScreenState) -> None:
         """Store what is new in the published ``state``."""
@@ -45,10 +49,28 @@ class DetailRecorder:
         for row in rows:
             self._keep_brief(row, state.at_ms)
         current = [it for it in rows if _is_current(it, state.at_ms)]
+        self._keep_map(state, has_incident=bool(current))
         if current and not 0 <= state.at_ms - self._services_ms < INTERVAL_MS:
             self._services_ms = state.at_ms
             for service in _involved(current, state):
                 self._keep_service(service, state.at_ms)
+
+    def _keep_map(self, state: ScreenState, *, has_incident: bool) -> None:
+        """Store the map and its states when they change, and the figures during an incident."""
+        if state.map != self._map:
+            self._map = state.map
+            self._history.keep_detail(DetailKind.MAP, "", state.at_ms, state.map)
+        states = (
+            {name: (it.health, it.incident) for name, it in state.sites.items()},
+            # An external dependency is unknown between any two of its connections.
+            {(name, it.health is Health.BROKEN) for name, it in state.externals.items()},
+        )
+        is_due = has_incident and not 0 <= state.at_ms - self._sites_ms < SITES_INTERVAL_MS
+        if states != self._map_states or (is_due and any(states)):
+            self._map_states, self._sites_ms = states, state.at_ms
+            self._history.keep_detail(
+                DetailKind.MAP_HEALTH, "", state.at_ms, (state.sites, state.externals)
+            )
 
     def _keep_brief(self, row: IncidentRow, now_ms: int) -> None:
         last = self._briefs.get(row.key)

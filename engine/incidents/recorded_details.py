@@ -17,9 +17,12 @@ import msgspec
 
 from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.stream.briefs import IncidentBrief
+from engine.stream.state import ExternalRow, SiteRow
 
 MAX_BYTES = 1 << 17
 """Maximum uncompressed size of one record."""
+MAX_MAP_BYTES = 1 << 20
+"""The same limit for the map and its health."""
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS details (
     id INTEGER PRIMARY KEY, kind TEXT NOT NULL, subject TEXT NOT NULL, at_ms INTEGER NOT NULL,
@@ -30,6 +33,7 @@ CREATE INDEX IF NOT EXISTS details_by_subject ON details (kind, subject, at_ms);
 TRIM_EVERY_RECORDS = 64
 _ROW_OVERHEAD_BYTES = 100
 
+MapHealth = tuple[dict[str, SiteRow], dict[str, ExternalRow]]
 _T = TypeVar("_T")
 
 
@@ -40,6 +44,8 @@ class DetailKind(StrEnum):
     LOG = "log"
     SERVICE = "service"
     GAPS = "gaps"
+    MAP = "map"
+    MAP_HEALTH = "map-health"
 
 
 MAX_STORED_BYTES = {
@@ -47,6 +53,8 @@ MAX_STORED_BYTES = {
     DetailKind.LOG: 4 << 20,
     DetailKind.SERVICE: 1 << 20,
     DetailKind.GAPS: 1 << 18,
+    DetailKind.MAP: 1 << 19,
+    DetailKind.MAP_HEALTH: 1 << 20,
 }
 """The size above which the oldest records of each kind are deleted."""
 
@@ -65,7 +73,9 @@ def write_detail(
 ) -> None:
     """Store one record, unless it is too large, and delete the oldest from time to time."""
     data = msgspec.msgpack.encode(value)
-    if len(data) > MAX_BYTES:
+    if len(data) > (
+        MAX_MAP_BYTES if kind in (DetailKind.MAP, DetailKind.MAP_HEALTH) else MAX_BYTES
+    ):
         return
     blob = zlib.compress(data)
     number = database.execute(
@@ -111,7 +121,7 @@ def _decoded(
 ) -> Iterator[tuple[int, str, _T]]:
     for at_ms, subject, blob in rows:
         with suppress(zlib.error, msgspec.DecodeError, TypeError, ValueError):
-            data = zlib.decompressobj().decompress(blob, MAX_BYTES)
+            data = zlib.decompressobj().decompress(blob, MAX_MAP_BYTES)
             yield int(at_ms), str(subject), msgspec.msgpack.decode(data, type=value_type)
 
 

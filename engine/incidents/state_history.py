@@ -317,7 +317,7 @@ def _packed(state: ScreenState) -> bytes:
     """Serialize and compress a UI state snapshot for storage.
 
     Data that the ledger or the change log has is left out, and only the newest second of SLO history is kept.
-    Trends are derived from the snapshots, and gaps are stored only when they change.
+    Trends are derived from the snapshots, and gaps and the map are stored only when they change.
     """
     slo = state.slo and replace(state.slo, history=state.slo.history[-1:])
     seen = replace(
@@ -330,6 +330,9 @@ def _packed(state: ScreenState) -> bytes:
         trends={},
         gaps={},
         mute_targets={},
+        map=None,
+        sites={},
+        externals={},
     )
     return zlib.compress(_encoder.encode(seen), 1)
 

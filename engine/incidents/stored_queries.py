@@ -7,11 +7,11 @@ blocks. The answers quote monitored systems, so an LLM receives them only throug
 
 import sqlite3
 from bisect import bisect_right
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -21,7 +21,7 @@ from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.incidents.change_history import FILE_NAME as CHANGE_LOG_FILE_NAME
 from engine.incidents.change_history import changes_with_prefix, logged_changes
 from engine.incidents.change_verification import find_change
-from engine.incidents.recorded_details import DetailKind, read_details
+from engine.incidents.recorded_details import DetailKind, MapHealth, read_details
 from engine.incidents.views.change_facts import change_details, change_row, change_rows
 from engine.incidents.views.log_tail import log_page
 from engine.incidents.views.service_details import findings_in_state
@@ -43,7 +43,7 @@ from engine.stream.queries import (
     ServiceDetails,
     ServiceQuery,
 )
-from engine.stream.state import GapRow, ScreenState
+from engine.stream.state import GapRow, MapRow, ScreenState
 
 MAX_CHANGES = 500
 MAX_LOG_RECORDS = 60
@@ -183,13 +183,23 @@ class StoredQueries:
         )
 
 
+_Value = TypeVar("_Value")
+
+
+def _value_at(records: Sequence[tuple[int, str, _Value]], at_ms: int, default: _Value) -> _Value:
+    count = bisect_right(records, at_ms, key=lambda it: it[0])
+    return records[count - 1][2] if count else default
+
+
 class StoredRows:
-    """The changes and the gaps in monitoring of a replay, which its state snapshots leave out."""
+    """The changes, the gaps and the map of a replay, which its state snapshots leave out."""
 
     def __init__(self, ledger: Path) -> None:
         """Read the files next to ``ledger``. What is missing or damaged is left out."""
         history = ledger.with_name(STATE_HISTORY_FILE_NAME)
         self._gaps = read_details(history, DetailKind.GAPS, dict[str, GapRow])
+        self._maps = read_details(history, DetailKind.MAP, MapRow)
+        self._health = read_details(history, DetailKind.MAP_HEALTH, MapHealth)
         self._changes: list[ShownChange] = []
         with suppress(Malformed):
             found = islice(logged_changes(ledger), MAX_CHANGES) if _has_change_log(ledger) else ()
@@ -200,14 +210,20 @@ class StoredRows:
         self._shown = (-1, change_rows(ChangeHistory(), 0))
 
     def in_state(self, state: ScreenState) -> ScreenState:
-        """Return a frame of the replay with the changes and the gaps of its time."""
+        """Return a frame of the replay with the changes, the gaps and the map of its time."""
         at_ms = state.at_ms
         if (position := bisect_right(self._times, at_ms)) != self._shown[0]:
             known = (change_as_of(it, at_ms) for it in self._changes if it.at_ms <= at_ms)
             self._shown = (position, change_rows(ChangeHistory(changes=tuple(known)), at_ms))
-        count = bisect_right(self._gaps, at_ms, key=lambda it: it[0])
-        gaps = self._gaps[count - 1][2] if count else state.gaps
-        return replace(state, changes=self._shown[1], gaps=gaps)
+        sites, externals = _value_at(self._health, at_ms, (state.sites, state.externals))
+        return replace(
+            state,
+            changes=self._shown[1],
+            gaps=_value_at(self._gaps, at_ms, state.gaps),
+            map=_value_at(self._maps, at_ms, state.map),
+            sites=sites,
+            externals=externals,
+        )
 
 
 def _has_change_log(ledger: Path) -> bool:

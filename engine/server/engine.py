@@ -84,6 +84,7 @@ from engine.server.agent_replacement import AgentReplacementManager
 from engine.server.change_api import ChangeApi
 from engine.server.change_intake import ChangeIntake
 from engine.server.change_views import ChangeViews
+from engine.server.check_socket import has_machine_checks
 from engine.server.commit_lookup import CommitLookup
 from engine.server.demo_telemetry import collect_demo
 from engine.server.evidence_intake import EvidenceIntake
@@ -280,6 +281,7 @@ class Engine:
             *(self._findings.reports, lambda: self._settings, host, clock.unix_ms()),
         )
         self._investigations = InvestigationQueue(paths, clock)
+        self._screen.has_checks = lambda it: has_machine_checks(it, paths)
         self._screen.add_opinions = self._investigations.in_state
         self._screen.restore_trends(paths.sightings, clock.unix_ms())
         diagnostics = LiveDiagnostics(

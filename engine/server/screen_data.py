@@ -26,6 +26,7 @@ from engine.incidents.views.summaries import (
     closed_incident_summary,
     open_incident_summary,
 )
+from engine.incidents.views.system_map import MapView
 from engine.incidents.views.trends import SPAN_MS, TrendRecorder
 from engine.notify.engine_status import ActiveWarning
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
@@ -72,6 +73,9 @@ class ScreenData:
         self._summaries: dict[str, IncidentSummary] = {}
         self._slow_rows: tuple[int, dict[str, HostRow], dict[str, GapRow]] = (0, {}, {})
         self._mutes: MuteView | None = None
+        self._map = MapView()
+        self.has_checks: Callable[[EngineSettings], bool] = lambda _: False
+        """Whether check reports are expected from the engine's own machine."""
         self.host = host
         self.logs = LogTails(first_number=1_000 * started_ms)
         self._recorder = DetailRecorder(history, self.logs, self.service)
@@ -116,7 +120,12 @@ class ScreenData:
         return view
 
     def with_fleet_rows(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` with the trends, the hosts and the gaps."""
+        """Return ``state`` with the map, the trends, the hosts and the gaps."""
+        settings = self._settings()
+        state = self._map.in_state(
+            *(state, self._machine.manifest, self._reports, self._projection.findings),
+            has_checks=settings is not None and self.has_checks(settings),
+        )
         self._trends.see(state)
         if not 0 <= state.at_ms - self._slow_rows[0] < REFRESH_MS:
             self._slow_rows = (
