@@ -17,7 +17,6 @@ import msgspec
 
 from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.stream.briefs import IncidentBrief
-from engine.stream.state import ExternalRow, SiteRow
 
 MAX_BYTES = 1 << 17
 """Maximum uncompressed size of one record."""
@@ -33,7 +32,6 @@ CREATE INDEX IF NOT EXISTS details_by_subject ON details (kind, subject, at_ms);
 TRIM_EVERY_RECORDS = 64
 _ROW_OVERHEAD_BYTES = 100
 
-MapHealth = tuple[dict[str, SiteRow], dict[str, ExternalRow]]
 _T = TypeVar("_T")
 
 

@@ -21,7 +21,7 @@ from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.incidents.change_history import FILE_NAME as CHANGE_LOG_FILE_NAME
 from engine.incidents.change_history import changes_with_prefix, logged_changes
 from engine.incidents.change_verification import find_change
-from engine.incidents.recorded_details import DetailKind, MapHealth, read_details
+from engine.incidents.recorded_details import DetailKind, read_details
 from engine.incidents.views.change_facts import change_details, change_row, change_rows
 from engine.incidents.views.log_tail import log_page
 from engine.incidents.views.service_details import findings_in_state
@@ -43,7 +43,7 @@ from engine.stream.queries import (
     ServiceDetails,
     ServiceQuery,
 )
-from engine.stream.state import GapRow, MapRow, ScreenState
+from engine.stream.state import ExternalRow, GapRow, MapRow, ScreenState, SiteRow
 
 MAX_CHANGES = 500
 MAX_LOG_RECORDS = 60
@@ -199,7 +199,9 @@ class StoredRows:
         history = ledger.with_name(STATE_HISTORY_FILE_NAME)
         self._gaps = read_details(history, DetailKind.GAPS, dict[str, GapRow])
         self._maps = read_details(history, DetailKind.MAP, MapRow)
-        self._health = read_details(history, DetailKind.MAP_HEALTH, MapHealth)
+        self._health = read_details(
+            history, DetailKind.MAP_HEALTH, tuple[dict[str, SiteRow], dict[str, ExternalRow]]
+        )
         self._changes: list[ShownChange] = []
         with suppress(Malformed):
             found = islice(logged_changes(ledger), MAX_CHANGES) if _has_change_log(ledger) else ()
