@@ -26,7 +26,7 @@ from engine.server.notifier_client import notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
-from engine.stream.system_map import STATE_WORDS, site_status, sites_in_order
+from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order
 from engine.telemetry.samples import USERS
 from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
@@ -169,7 +169,7 @@ def _service(row: ServiceRow) -> DoctorFinding:
         at = f" on {row.place}" if row.place else ""
         detail = f"{row.name:<28} monitored{at} through {row.seen_by}; {hand}"
         if row.health in (Health.WARN, Health.BROKEN):
-            detail += f"; now {STATE_WORDS[row.health]}" + (row.note and f": {plain(row.note)}")
+            detail += f"; now {SERVICE_WORDS[row.health]}" + (row.note and f": {plain(row.note)}")
             return DoctorFinding("service", DoctorStatus.WARN, detail, f"{COMMAND} status")
         return DoctorFinding("service", DoctorStatus.OK, detail)
     if row.place:

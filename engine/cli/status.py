@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import json
+import os
 import sys
 
 import msgspec
@@ -10,6 +11,8 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
+from engine.cli.program import PACKAGE
+from engine.cli.unit_paths import SYSTEM
 from engine.core.installation import COMMAND
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
 from engine.stream.local_instances import EngineLocator
@@ -40,7 +43,16 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _read(args: argparse.Namespace) -> ScreenState:
-    where = select_engine(args)
+    try:
+        where = select_engine(args)
+    except CommandError as error:
+        if args.connect or not any(SYSTEM.glob(f"{PACKAGE}*-actuator.service")):
+            raise
+        raise CommandError(
+            f"Incident Commander was installed by root. Run: sudo {COMMAND} status"
+            if os.geteuid()
+            else f"the engine is installed, but not running. Run: systemctl status --all '{PACKAGE}*'"
+        ) from error
     engine: EngineLocator | RemoteEngine
     if isinstance(where, RemoteEngine):
         engine, name, advice = where, f"at {where.known.url}", "On its host, run"

@@ -1,7 +1,7 @@
 """The order, health and texts of sites and of the map, which all UI clients share. No I/O."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.core.types import MuteKind, MuteOrigin
@@ -14,6 +14,8 @@ STATE_WORDS = {
     Health.OK: "up",
 }
 """The word for each health on the map, most urgent first."""
+SERVICE_WORDS = STATE_WORDS | {Health.BROKEN: "failing"}
+"""A service can be running and still fail its requests."""
 TRAFFIC_MINUTES = 5
 _RANKS = {health: rank for rank, health in enumerate(STATE_WORDS)}
 
@@ -25,10 +27,11 @@ class MapStatus(NamedTuple):
     detail: str = ""
     mute: MuteRow | None = None
     incident: str = ""
+    is_service: bool = False
 
     @property
     def word(self) -> str:
-        return STATE_WORDS[self.health]
+        return (SERVICE_WORDS if self.is_service else STATE_WORDS)[self.health]
 
     @property
     def mute_label(self) -> str:
@@ -82,7 +85,7 @@ def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
     if mute is None and down and row.note == outage_note(down):
         mutes = [site_status(state, it).mute for it in down]
         mute = mutes[0] if all(mutes) else None
-    return MapStatus(row.health, row.worked_on or row.note, mute)
+    return MapStatus(row.health, row.worked_on or row.note, mute, is_service=True)
 
 
 def line_status(state: ScreenState, line: MapLine) -> MapStatus | None:
@@ -117,10 +120,10 @@ def trees_in_order(state: ScreenState) -> list[list[MapLine]]:
     return sorted(trees, key=rank)
 
 
-def state_counts(healths: Iterable[Health]) -> str:
+def state_counts(healths: Iterable[Health], words: Mapping[Health, str] = STATE_WORDS) -> str:
     """Count the states, as in ``1 down, 5 up``."""
     counts = Counter(healths)
-    return ", ".join(f"{counts[it]} {word}" for it, word in STATE_WORDS.items() if counts[it])
+    return ", ".join(f"{counts[it]} {word}" for it, word in words.items() if counts[it])
 
 
 def site_figures(site: SiteRow) -> tuple[str, str, str]:

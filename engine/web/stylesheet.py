@@ -69,9 +69,9 @@ td{border-top:1px solid var(--line)}
 .services .name{grid-column:1/-1;display:flex;flex-wrap:wrap;justify-content:space-between;gap:0 .5rem}
 .services a{font-weight:600}.services .name small{width:100%}
 .services .value{font-size:.8125rem;font-variant-numeric:tabular-nums}.value small{font-size:.75rem}
-.sites>li{display:grid;grid-template-columns:3fr 4fr 4fr;gap:.1rem .5rem;align-items:center}
+.sites>li{display:grid;grid-template-columns:repeat(3,1fr);gap:.1rem .5rem;align-items:center}
 .sites div{display:flex;align-items:center;justify-content:space-between;gap:.5rem}.sites div,.sites li>small{grid-column:1/-1}
-.sites p{margin:0;font-size:.8125rem;font-variant-numeric:tabular-nums}.sites p small,.tree small{display:inline;font-size:.75rem}
+.sites p{margin:0;font-size:.8125rem;font-variant-numeric:tabular-nums}.sites p small,.tree small{font-size:.75rem}.tree small{display:inline}
 .tree ul{margin-left:.4rem}.tree ul li{position:relative;padding:.25rem 0 0 1rem;border-left:1px solid var(--soft)}
 .tree ul li:last-child{border-color:transparent}
 .tree ul li::before{content:"";position:absolute;top:0;left:-1px;width:.75rem;height:1rem;border:solid var(--soft);border-width:0 0 1px 1px}
@@ -125,7 +125,7 @@ main #fix,main #actions,main #events{margin:0 0 .9rem calc(56% + .9rem)}
 #actions{max-height:none;padding:.85rem 1rem;border:1px solid var(--accent);border-radius:.6rem;box-shadow:none}
 .figures dd{font-size:1.5rem}.services .value small{display:inline}#fleet .buttons{max-width:16rem}
 .services>li{grid-template-columns:2fr repeat(3,1fr);gap:1rem}.services .name{grid-column:auto}
-.sites>li{grid-template-columns:2.6fr repeat(3,1fr);column-gap:1rem}.sites div{grid-column:auto}
+.sites>li{grid-template-columns:2.6fr repeat(3,1fr);column-gap:1rem}.sites div{grid-column:auto}.sites p small{display:inline}
 .charts{display:grid;grid-template-columns:repeat(3,1fr);gap:1.5rem}.charts figure{margin:0}.charts .plot{height:8rem}
 }
 """.strip()

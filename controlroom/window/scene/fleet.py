@@ -6,6 +6,7 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Floats, Numbers
+from controlroom.window.scene.map_objects import kind_and_name
 
 FLOOR = -2.7
 WIDTH = 15.0
@@ -58,8 +59,12 @@ def lay_out_fleet(
 
 
 def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str, int]:
-    """Return each service's column in the layout: the length of the longest call chain to it."""
-    layer = dict.fromkeys(names, 0)
+    """Return each service's column in the layout: the length of the longest call chain to it.
+
+    Sites have the first column to themselves.
+    """
+    sites = {it for it in names if kind_and_name(it)[0] == "site"}
+    layer = {it: int(bool(sites) and it not in sites) for it in names}
     for _ in range(min(len(names), 24)):
         changed = False
         for caller, callee in links:

@@ -160,6 +160,9 @@ def _suspect(state: ScreenState) -> str:
     assert row is not None
     if (name := suspect_of(row)) in state.services:
         return name
+    for site in state.sites.values():
+        if site.incident == row.key and site.failing_services:
+            return site.failing_services[0]
     worst = max(state.services.values(), key=lambda it: (it.errors, it.health), default=None)
     if worst is not None and worst.errors >= 0.1:
         return worst.name

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 from engine.stream.system_map import TRAFFIC_MINUTES, sites_in_order
 
-MAX_SITES, MAX_EXTERNALS = 6, 4
+MAX_SITES, MAX_EXTERNALS = 5, 4
 """More labels do not fit into a column. The failing ones are drawn, and the rest are counted."""
 SHAPES = {"site": 2, "external": 3}
 """The index of each kind's mesh in ``shapes.services``."""
@@ -49,4 +49,11 @@ def floor_rows(state: ScreenState) -> FloorRows:
         callee = f"external:{name}" if name in state.externals else name
         if caller in bodies and callee in bodies:
             links[f"{caller}>{callee}"] = LinkRow(caller, callee, rate, errors, 0.0)
-    return FloorRows(bodies, links | state.links)
+    # The sites take the place of the anonymous users who call their proxy.
+    proxies = {it.proxy for it in sites}
+    links |= {
+        key: it
+        for key, it in state.links.items()
+        if it.caller in bodies or it.callee not in proxies
+    }
+    return FloorRows(bodies, links)

@@ -89,6 +89,11 @@ def _service_gaps(
 ) -> Iterator[GapRow]:
     # A node's services have their settings on that node.
     own = [it for it in window.manifest.service if not it.place]
+    sites = (it for it in state.sites.values() if it.health is not Health.UNKNOWN)
+    # Of several backends, a probe may reach only some.
+    probed = {
+        name for it in sites for name in (it.proxy, *(it.backends if len(it.backends) == 1 else ()))
+    }
     yield from _grouped(
         "status",
         [it for it in own if it.name not in settings.resources],
@@ -101,6 +106,7 @@ def _service_gaps(
             it
             for it in own
             if not (it.job or it.name in settings.health or window.is_asked(it.name))
+            and it.name not in probed
         ],
         "No health check tests {}",
         lambda key, _: f'[health] {key} = "http://HOST:PORT/PATH" (or tcp://HOST:PORT)',

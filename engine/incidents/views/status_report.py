@@ -8,6 +8,7 @@ from engine.stream.labels import status_label
 from engine.stream.mutes import describe_mute
 from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState
 from engine.stream.system_map import (
+    SERVICE_WORDS,
     MapStatus,
     line_status,
     site_figures,
@@ -52,7 +53,7 @@ def status_lines(state: ScreenState) -> Iterator[str]:
     system_map, incidents = _map(state), _incidents(state)
     counts = {
         "Sites": state_counts(it.health for it in state.sites.values()),
-        "Services": state_counts(it.health for it in state.services.values()),
+        "Services": state_counts((it.health for it in state.services.values()), SERVICE_WORDS),
         "Open incidents": str(len(incidents)),
         "Warnings": len(state.unmuted_warnings),
         "Muted or known": len(state.mutes),
