@@ -122,8 +122,10 @@ class ScreenData:
     def with_fleet_rows(self, state: ScreenState) -> ScreenState:
         """Return ``state`` with the map, the trends, the hosts and the gaps."""
         settings = self._settings()
+        # The demo's map would show the proxy on each of its links as an external dependency.
+        reports = self._reports if settings is not None else {}
         state = self._map.in_state(
-            *(state, self._machine.manifest, self._reports, self._projection.findings),
+            *(state, self._machine.manifest, reports, self._projection.findings),
             has_checks=settings is not None and self.has_checks(settings),
         )
         self._trends.see(state)
