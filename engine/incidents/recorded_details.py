@@ -20,6 +20,8 @@ from engine.stream.briefs import IncidentBrief
 
 MAX_BYTES = 1 << 17
 """Maximum uncompressed size of one record."""
+MAX_MAP_BYTES = 1 << 20
+"""The same limit for the map and its health."""
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS details (
     id INTEGER PRIMARY KEY, kind TEXT NOT NULL, subject TEXT NOT NULL, at_ms INTEGER NOT NULL,
@@ -40,6 +42,8 @@ class DetailKind(StrEnum):
     LOG = "log"
     SERVICE = "service"
     GAPS = "gaps"
+    MAP = "map"
+    MAP_HEALTH = "map-health"
 
 
 MAX_STORED_BYTES = {
@@ -47,6 +51,8 @@ MAX_STORED_BYTES = {
     DetailKind.LOG: 4 << 20,
     DetailKind.SERVICE: 1 << 20,
     DetailKind.GAPS: 1 << 18,
+    DetailKind.MAP: 1 << 19,
+    DetailKind.MAP_HEALTH: 1 << 20,
 }
 """The size above which the oldest records of each kind are deleted."""
 
@@ -65,7 +71,9 @@ def write_detail(
 ) -> None:
     """Store one record, unless it is too large, and delete the oldest from time to time."""
     data = msgspec.msgpack.encode(value)
-    if len(data) > MAX_BYTES:
+    if len(data) > (
+        MAX_MAP_BYTES if kind in (DetailKind.MAP, DetailKind.MAP_HEALTH) else MAX_BYTES
+    ):
         return
     blob = zlib.compress(data)
     number = database.execute(
@@ -111,7 +119,7 @@ def _decoded(
 ) -> Iterator[tuple[int, str, _T]]:
     for at_ms, subject, blob in rows:
         with suppress(zlib.error, msgspec.DecodeError, TypeError, ValueError):
-            data = zlib.decompressobj().decompress(blob, MAX_BYTES)
+            data = zlib.decompressobj().decompress(blob, MAX_MAP_BYTES)
             yield int(at_ms), str(subject), msgspec.msgpack.decode(data, type=value_type)
 
 
