@@ -18,6 +18,7 @@ discover = false
 
 [checks]
 host = false
+map = false
 """
 
 

@@ -33,17 +33,10 @@ def machine_collectors(
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
     access_logs = TrafficCollector(config.traffic, traffic)
+    state_dir, sockets = synthetic.state_dir if synthetic else None, SocketCollector()
     if services:
-        state_dir, sockets = synthetic.state_dir if synthetic else None, SocketCollector()
-        mapper = MapCollector(connections, state_dir, lambda: sockets.readings)
-        yield from (
-            sockets,
-            mapper,
-            SiteCollector(
-                config.site,
-                state_dir,
-                access_logs,
-                mapper.sample,
-            ),
-        )
+        yield sockets
+    if services and config.map:
+        yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings))
+        yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
     yield access_logs

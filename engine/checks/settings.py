@@ -44,6 +44,8 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether to check the machine's disks, memory, processes and network, and to take evidence snapshots."""
     site: tuple[SiteConfig, ...] = ()
     """Other paths to probe for some sites. The first entry that matches a site applies."""
+    map: bool = True
+    """Whether to map the machine, and to check the sites, ports and external dependencies on that map."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check, a repeated name and an invalid address."""

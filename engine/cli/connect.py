@@ -254,12 +254,14 @@ def _configured_services(file: Path) -> "list[DiscoveredService]":
 
 
 def _configured_sites(file: Path) -> "Sequence[SiteConfig]":
+    from engine.checks.sites.settings import SiteConfig
     from engine.config.loader import read_settings
 
     try:
-        return read_settings(file)[0].checks.site
+        checks = read_settings(file)[0].checks
     except (Malformed, OSError):
         return ()
+    return checks.site if checks.map and checks.enabled else [SiteConfig("*", ())]
 
 
 def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":

@@ -20,10 +20,11 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatu
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult
 from engine.server.host_definitions import QUERY_ERRORS, Definition, is_undefined, read_definition
 from engine.telemetry.adapters.health_probe import run_health_check
 from engine.telemetry.samples import HealthCheckResult
+from engine.topology.model import Omission
 
 MAX_PORTS_TRIED = 4
 MAX_HEALTH_SEARCHES = 3
@@ -50,6 +51,8 @@ class HostScanner:
         """The ports of health checks on which the monitored service itself has listened."""
         self.is_port_unconfirmed = False
         """Whether a service has a new port on which its health check does not pass yet."""
+        self.omissions = tuple[Omission, ...]()
+        """What the last scan left out."""
         self._file = file
         self._known: dict[str, _Remembered] = {}
         with suppress(*QUERY_ERRORS):
@@ -59,7 +62,9 @@ class HostScanner:
         self, settings: EngineSettings, fleet: Manifest, status: ReportedFleetStatus
     ) -> HostScan:
         """Compare the host with ``fleet``. What cannot be read is neither new nor gone."""
-        found, before = await _list(settings.discovery or DiscoveryConfig(tools=())), self._known
+        results, before = list[DiscoveryResult](), self._known
+        found = await _list(settings.discovery or DiscoveryConfig(tools=()), results)
+        self.omissions = tuple(it for result in results for it in result.omissions)
         specs = {it.workload: it for it in fleet.service if it.is_on_host}
         # The settings may name a running service differently, as with the alias of a unit.
         pids = {it.process for it in status.services if it.process}
@@ -161,9 +166,11 @@ async def _passes(url: str, service: str, settings: EngineSettings) -> bool:
     return response.answer is HealthCheckResult.WELL
 
 
-async def _list(config: DiscoveryConfig) -> dict[str, DiscoveredService]:
+async def _list(
+    config: DiscoveryConfig, results: list[DiscoveryResult]
+) -> dict[str, DiscoveredService]:
     # Without sockets, the scan would query any user's process that is named supervisord.
     tools = tuple(it for it in config.tools if it != "supervisord" or config.supervisord)
-    services = await list_services(DiscoveryOptions(tools, config.supervisord), lambda _: None)
+    services = await list_services(DiscoveryOptions(tools, config.supervisord), results.append)
     found = {config.workload_of(binding_of(it.resource)): it for it in services if it.resource}
     return {key: it for key, it in found.items() if key}

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.mapping.collectors import MapCollector
 from engine.checks.runner import CheckScheduler
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.streams import AccessLogStream
@@ -14,7 +15,7 @@ from engine.core.paths import DataPaths
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
-from engine.topology.model import Connection
+from engine.topology.model import Connection, Omission
 
 
 class MachineMonitor:
@@ -38,6 +39,13 @@ class MachineMonitor:
         """The connections in the latest map of the system."""
         found = self._checks.report.system_map if self._checks else None
         return found.connections if found else ()
+
+    def show_omissions(self, omissions: tuple[Omission, ...]) -> None:
+        """Add what discovery has left out to the map."""
+        if self._checks and isinstance(
+            it := self._checks.collector(MapCollector.name), MapCollector
+        ):
+            it.left_out = omissions
 
     async def follow(
         self,

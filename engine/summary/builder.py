@@ -138,6 +138,9 @@ def build_summary(
     findings = findings_of(incident, council, texts)
     # The successes of one site say nothing about another.
     felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
+    current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
+    if failing_sites(current):
+        felt = UserImpact()
     return IncidentSummary(
         incident=incident.key,
         status=incident.status,

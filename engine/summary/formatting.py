@@ -42,6 +42,7 @@ BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
 _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
+_HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
 _CAUSE_UNKNOWN = "cause unknown"
 _NOT_CRASHES = frozenset(
     kind.value
@@ -73,8 +74,8 @@ _ESCALATED_WITHOUT_FIX = (
 
 
 def capitalize_first(text: str) -> str:
-    """Return ``text`` with its first letter in upper case."""
-    return text[:1].upper() + text[1:]
+    """Return ``text`` with its first letter in upper case, unless it begins with a host name."""
+    return text if _HOST_NAME.match(text) else text[:1].upper() + text[1:]
 
 
 # --- the problem ----------------------------------------------------------------------------------

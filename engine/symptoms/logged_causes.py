@@ -106,7 +106,9 @@ def _has_failed(probe: CounterInterval) -> bool:
 def _cause_line_within(
     span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
-    said = window.logs(service, now_ms - span_ms, now_ms)
+    # What was logged before a site recovered does not explain its next outage.
+    recovered_ms = window.checks.site_recovered_ms.get(service, 0)
+    said = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
     lately = [it for it in said if it.cause and it.level in HIGH_SEVERITY_LEVELS]
     # A cause that is often transient, such as a lock, must be logged repeatedly.
     lately = [it for it in lately if it.count >= MIN_REPEATS or not CAUSES[it.cause].may_pass]

@@ -38,6 +38,9 @@ def unrelated_backends(
         it for it in sites if it.name in names or any(name in failing for name in it.callees)
     )
     serving = {*failing, *(ServiceName(name) for it in related for name in it.callees)}
+    if any(window.dead_for(it.service, now_ms)[0] for it in own):
+        # A running backend may use a store by a call that is not known. A dead one is a lead itself.
+        backends |= with_dependencies(backends, window.manifest)
     refusing = {it.service for it in down if it.recorded.value in OWN_STATUSES} & proxies
     return (
         frozenset(backends | refusing)

@@ -115,6 +115,8 @@ class CheckResults:
         """The sites on the maps of all machines, by name."""
         self.monitored_only: dict[str, set[str]] = {}
         """By node, the services that no manager can restart."""
+        self.site_recovered_ms: dict[str, int] = {}
+        """By service, when an outage of one of its sites last ended."""
         self.muted: frozenset[Digest] = frozenset()
         """The muted findings that belong to no open incident."""
         self.space_freed_ms = 0
@@ -154,6 +156,10 @@ class CheckResults:
                 current.setdefault(digest, it)
         if any(it.check.id == FULL.id and key not in current for key, it in before.items()):
             self.space_freed_ms = at_ms
+        down = {it.site for it in current.values() if it.is_site_outage}
+        ended = (it.service for it in before.values() if it.is_site_outage and it.site not in down)
+        kept = {key: it for key, it in self.site_recovered_ms.items() if at_ms - it < UNVERIFIED_MS}
+        self.site_recovered_ms = kept | dict.fromkeys(ended, at_ms)
         self._findings[node] = current
         self._note_unsaved(report, manifest)
         return self.requests.add(node, report.traffic, at_ms)

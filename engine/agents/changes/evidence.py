@@ -12,7 +12,7 @@ from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
-from engine.symptoms.site_outages import OWN_STATUSES
+from engine.symptoms.site_outages import OWN_STATUSES, services_behind
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
@@ -127,16 +127,20 @@ class EvidenceCollector:
         sites = [
             it
             for it in window.checks.critical(now_ms)
-            if it.is_site_outage and it.service == service
+            if it.is_site_outage and service in services_behind(it, window)
         ]
         broken_ms = (
             it.seen_ms - it.onset_ms
             for it in sites
-            if it.recorded.value in OWN_STATUSES
+            if it.service == service
+            and it.recorded.value in OWN_STATUSES
             and readings.started_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
         )
         return AgentEvidence(
-            has_site_down=bool(sites),
+            has_site_down=any(
+                it.service == service or it.onset_ms >= readings.started_ms - SITE_ONSET_MS
+                for it in sites
+            ),
             broken_site_ms=max(broken_ms, default=0),
             needs_traffic=is_http
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),

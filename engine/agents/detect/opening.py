@@ -36,7 +36,7 @@ from engine.core.types import (
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
 from engine.symptoms.change_suspects import requested_undo_signals
-from engine.symptoms.site_outages import awaits_site_probe
+from engine.symptoms.site_outages import awaits_site_probe, services_of_failing_sites
 from engine.symptoms.suppression import awaits_status
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -118,7 +118,8 @@ class IncidentOpener:
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         taken = self._taken(waiting)
         subject = (
-            detection.incident_subject(anomalies, manifest, taken)
+            self._subject_for_site(anomalies, taken, now)
+            or detection.incident_subject(anomalies, manifest, taken)
             or self._subject_for_undo(anomalies, taken)
             or self._foretold(now, self.attributor.scopes)
         )
@@ -146,6 +147,13 @@ class IncidentOpener:
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+
+    def _subject_for_site(
+        self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
+    ) -> str | None:
+        """Return the service of a failing site, so that unrelated sites do not count as one that flaps."""
+        down = services_of_failing_sites(self._window, now.unix_ms).difference(taken)
+        return next((it.signal.service for it in anomalies if it.signal.service in down), None)
 
     def _subject_for_undo(self, anomalies: Sequence[Anomaly], taken: Collection[str]) -> str | None:
         """Return a subject for a requested undo whose service already has an incident, or None.

@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.debounce import Debouncer
 from engine.checks.mapping.externals import (
@@ -19,12 +21,12 @@ from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CollectorStatus
 from engine.checks.traffic_readings import ServiceSockets
 from engine.topology.builder import MapMemory, build_map, is_external
-from engine.topology.model import Connection, Host
+from engine.topology.model import Connection, Host, Omission
 
 INTERVAL_S, DEEP_INTERVAL_S, MAX_INTERVAL_S = 10.0, 3.0, 30.0
 PAUSE_FACTOR = 200
 """The pause is this multiple of a run's CPU time, and a tenth of that during an incident."""
-MAX_SAMPLES = 256
+MAX_SAMPLES, MAX_LEFT_OUT = 256, 128
 
 
 class MapCollector(Collector):
@@ -46,6 +48,8 @@ class MapCollector(Collector):
         self._declared, self._sockets = declared, sockets
         self._file = StoredValue(state_dir, "map.json", MapMemory)
         self._memory: MapMemory | None = None
+        self.left_out = tuple[Omission, ...]()
+        """What runs on the machine, and is not monitored."""
         self._reader = ServiceReader()
         self._samples: deque[Sockets] = deque(maxlen=MAX_SAMPLES)
         self._debouncer = Debouncer(MIN_WAIT_MS)
@@ -91,6 +95,8 @@ class MapCollector(Collector):
                 for it in readings
                 if it.error
             ),
-            system_map=system_map,
+            system_map=replace(
+                system_map, omissions=(*system_map.omissions, *self.left_out[:MAX_LEFT_OUT])
+            ),
             externals=tuple(external_health(system_map, connected, findings)),
         )

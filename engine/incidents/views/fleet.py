@@ -21,7 +21,7 @@ from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
 from engine.symptoms.orchestrator_findings import current_findings
 from engine.symptoms.probe_evidence import user_probe_anomalies
 from engine.symptoms.recovery import ALARM_PERMILLE
-from engine.symptoms.suppression import suppressed_until_ms
+from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.request_counts import RequestStep  # noqa: TC001
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
@@ -198,6 +198,8 @@ def _health(
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.cadence.status_ms or not answers:
             return Health.UNKNOWN, "" if window.cadence.status_ms else "no status"
+    elif is_stopped(window, name) and (spec := window.manifest.spec(name)) and spec.job:
+        return Health.OK, "not running now"  # A job that has not run since the boot looks stopped.
     elif work := _ongoing_operation(name, window, now_ms):
         return Health.WARN, work
     elif has_quit(window, name):

@@ -99,9 +99,9 @@ def reason_to_omit(unit: Unit, facts: UnitFacts) -> str:
 
 
 def is_noteworthy(unit: Unit, facts: UnitFacts) -> bool:
-    """Check whether a unit listens, has failed or runs on a timer, so that its omission is reported."""
-    uses_sockets = facts.sockets != SocketUse() or facts.is_hidden
-    return uses_sockets or _has_failed(unit) or _is_started_by(unit, ".timer", ".socket")
+    """Check whether a unit runs, has failed or has a timer, so that its omission is reported."""
+    is_active = facts.sockets != SocketUse() or facts.is_hidden or bool(facts.pids)
+    return is_active or _has_failed(unit) or _is_started_by(unit, ".timer", ".socket")
 
 
 def is_job(unit: Unit, facts: UnitFacts) -> bool:
