@@ -14,6 +14,8 @@ __all__ = [
     "with_node_actions",
 ]
 
+MAX_DELETED = 128
+
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
     """Yield one line of text for each difference between two fleet manifests."""
@@ -42,8 +44,10 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
         )
     if before.objective != after.objective:
         yield "changed SLO"
-    if before.watch != after.watch:
-        names = ", ".join(it.namespace for it in after.watch) or "none"
+    if before.host_watch != after.host_watch:
+        yield "changed which services of this host are discovered"
+    if before.namespaces != after.namespaces:
+        names = ", ".join(it.namespace for it in after.namespaces) or "none"
         yield f"changed the watched namespaces or their settings; now watched: {names}"
 
 
@@ -54,6 +58,7 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
     A workload without a mode of its own is kept only where new workloads follow the policy too.
     Elsewhere it is discovered again in observe mode, so that deleting its settings ends its fixes.
     """
+    wanted = _with_host_history(wanted, before)
     automatic = {it.namespace for it in wanted.watch if it.follows_policy}
     namespaces = {it.namespace for it in wanted.watch}
     names = {str(it.name) for it in wanted.service}
@@ -62,20 +67,40 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
         it
         for it in before.service
         if it.workload.partition("/")[0] in (namespaces if it.may else automatic)
+        and (it.found or not it.is_on_host)
         and it.name not in names
         and it.workload not in listed
     )
     kept = {str(it.name) for it in more}
+    declared = {(it.caller, it.callee) for it in wanted.call}
+    old, new = before.host_watch, wanted.host_watch
+    keeps_learned = old is not None and new is not None and old.bound == new.bound
     calls = tuple(
         it
         for it in before.call
-        if kept & {it.caller, it.callee}
+        if (keeps_learned if it.learned else kept & {it.caller, it.callee})
         and {it.caller, it.callee} <= names | kept
-        and it not in wanted.call
+        and (it.caller, it.callee) not in declared
     )
     return msgspec.structs.replace(
         wanted, service=(*wanted.service, *more), call=(*wanted.call, *calls)
     )
+
+
+def _with_host_history(wanted: Manifest, before: Manifest) -> Manifest:
+    """Return ``wanted`` with the moved ports and the deleted tables, and without the removed services."""
+    old, new = before.host_watch, wanted.host_watch
+    if old is None or new is None:
+        return wanted
+    listed = {it.workload for it in wanted.service}
+    earlier = (it.workload for it in before.service if it.is_on_host and not it.found)
+    deleted = tuple(it for it in dict.fromkeys((*old.deleted, *earlier)) if it not in listed)
+    moved = {it.name: it.moved_port for it in before.service}
+    replace = msgspec.structs.replace
+    services = tuple(replace(it, moved_port=moved.get(it.name)) for it in wanted.service)
+    absent = {str(it.name): it.workload for it in services if it.workload in old.absent}
+    watch = replace(new, deleted=deleted[-MAX_DELETED:], absent=tuple(sorted(absent.values())))
+    return replace(wanted, service=services).without(absent).with_host_watch(watch)
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:

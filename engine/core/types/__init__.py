@@ -184,7 +184,15 @@ from engine.core.types.swarm import (
     TraceEvent,
     Vitals,
 )
-from engine.core.types.workloads import AddedWorkload, RemovedWorkload, WorkloadsChanged
+from engine.core.types.workloads import (
+    AddedWorkload,
+    HostWorkload,
+    LearnedCall,
+    MovedPort,
+    RemovedWorkload,
+    WorkloadLink,
+    WorkloadsChanged,
+)
 
 __all__ = [
     "MAX_ITEMS",
@@ -249,6 +257,7 @@ __all__ = [
     "GenericAction",
     "Grown",
     "GuardedAction",
+    "HostWorkload",
     "Hypothesis",
     "HypothesisEvidence",
     "ImpactMeasured",
@@ -268,12 +277,14 @@ __all__ = [
     "InvitationExpired",
     "JoinTokenCreated",
     "KeyRevoked",
+    "LearnedCall",
     "LedgerEntry",
     "MaintenanceEnded",
     "MaintenanceStarted",
     "ManualResolution",
     "MemberEnrolled",
     "MemberMoved",
+    "MovedPort",
     "MuteEnded",
     "MuteKind",
     "MuteOrigin",
@@ -343,5 +354,6 @@ __all__ = [
     "UndoStepExecuted",
     "Value",
     "Vitals",
+    "WorkloadLink",
     "WorkloadsChanged",
 ]
