@@ -4,7 +4,7 @@
 # break.sh SCENARIO state: print a digest of everything that the scenarios edit.
 set -u
 . "$(dirname "$0")/../common/hosts.sh"
-SETTINGS=/home/nodered/.node-red/settings.js CALENDARS=/var/lib/radicale/collections/collection-root
+SETTINGS=$(on server sh -c 'echo ~nodered')/.node-red/settings.js CALENDARS=/var/lib/radicale/collections/collection-root
 
 server() { on server "$@"; }
 start() { server sh -c 'systemctl reset-failed "$0"; systemctl start "$0"' "$1"; }
@@ -15,10 +15,10 @@ has_uwsgi() { server pgrep -u radicale uwsgi >/dev/null; }
 case "$*" in
 *" state") server sha256sum $SETTINGS ;;
 
-"logrotate on") server logrotate --force /etc/logrotate.conf ;;
+"log-rotation on") server logrotate --force /etc/logrotate.conf ;;
 "mail-burst on") server sh -ec 'for n in $(seq 20); do echo "Subject: Report $n" | sendmail alice@example.test; done' &&
-  retry 30 server grep -rq 'Report 20' /home/alice/Maildir ;;
-"logrotate off" | "mail-burst off") ;;
+  retry 30 server sh -c 'grep -rq "Report 20" ~alice/Maildir' ;;
+"log-rotation off" | "mail-burst off") ;;
 
 "imap-killed on") server systemctl kill -s KILL dovecot ;;
 "imap-killed check") ! is_listening 143 ;;

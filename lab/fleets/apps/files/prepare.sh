@@ -61,7 +61,7 @@ cat >/etc/systemd/system/nodered.service <<'UNIT'
 Description=Node-RED
 [Service]
 User=nodered
-WorkingDirectory=/home/nodered
+WorkingDirectory=~
 ExecStart=/usr/bin/env node-red
 KillSignal=SIGINT
 Restart=on-failure
