@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable
 from engine.changes.verdicts.blame import Suspicion
 from engine.checks.datastores.locks import BLOCKED
 from engine.checks.datastores.queues import stalled_worker
+from engine.checks.sites.history import INTERVAL_MS
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -86,6 +87,11 @@ def collect_evidence(
     manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
     possible = _possible_causes(incident, machine) - window.unrelated
     possible -= unrelated_backends(window, outage.services, now_ms)
+    # A proxy's change that breaks a site does so at once.
+    changed = {
+        it.service for it in suspected(window) if outage.onset_ms - it.started_ms < INTERVAL_MS
+    }
+    possible -= relaying_proxies(window, outage.services, now_ms) - changed
     diagnosed = incident.last_conclusive_diagnosis
     last_agreed = diagnosed.hypotheses[0] if diagnosed is not None else None
     relevant = with_dependencies(

@@ -50,7 +50,6 @@ from engine.symptoms.new_errors import new_errors, repeats_exception
 from engine.symptoms.orchestrator_findings import finding_needing_operator, outage_began_ms
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.service_internals import settings_changed_ms
-from engine.symptoms.site_outages import services_of_failing_sites
 from engine.symptoms.stopped_services import is_forgotten
 from engine.symptoms.suppression import is_stopped, overdue_starts
 from engine.symptoms.sustained_anomalies import began_ms
@@ -74,8 +73,6 @@ NEW_ERROR = 5.0
 """Weight of an error that a service has logged only since the probe gets server errors."""
 FAILING_REQUESTS_WEIGHT = 4.0
 """Weight of failed or slow requests to a service in an access log."""
-SITE_DOWN_WEIGHT = 7.0
-"""Weight of a site that is down while others are not, for the service to which it is routed."""
 BROKEN_LINK_WEIGHT = 6_000
 """Weight of a link that passes no traffic."""
 _SIGNALS = {
@@ -177,7 +174,6 @@ def rank(
         *call_reasons(case.earned),
         *fact_reasons(case.facts, case.troubles, case.graph, failed_ms, among),
     ]
-    singled_out = services_of_failing_sites(window, now_ms)
     errors = new_errors(window, now_ms) if case.users_fail else {}
     known += [
         CauseEvidence(name, EvidenceKind.LINES, NEW_ERROR, it.template)
@@ -188,7 +184,7 @@ def rank(
         CauseEvidence(
             name,
             EvidenceKind.TIME if it.check.fault is FaultKind.SLOW else EvidenceKind.FAILURES,
-            SITE_DOWN_WEIGHT if name in singled_out else FAILING_REQUESTS_WEIGHT,
+            FAILING_REQUESTS_WEIGHT,
             it.check.id,
             VISITORS,
         )

@@ -12,7 +12,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatu
 from engine.core.types import WorkloadsChanged
 from engine.server.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.host_scanner import HostScanner
-from engine.topology.model import Connection
+from engine.topology.model import Connection, Omission
 
 IDLE_SCAN_S = 600.0
 CHANGED_SCAN_S = 20.0
@@ -38,6 +38,11 @@ class HostWatch:
         self._missing_s: dict[str, float] = {}
         self._scanned_s = self._opened_s = float("-inf")
         self._is_unsure = False
+
+    @property
+    def omissions(self) -> tuple[Omission, ...]:
+        """What the last scan left out."""
+        return self._scanner.omissions
 
     async def due(
         self,

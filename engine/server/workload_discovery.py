@@ -151,6 +151,7 @@ class WorkloadDiscovery:
             from engine.server.host_watch import HostWatch  # Loads all of discovery.
 
             self._host = HostWatch(self._file)
+        monitor.show_omissions(self._host.omissions)
         return await self._host.due(
             settings, fleet, monitor.status, monitor.connections, now_s, is_fixing=self.is_fixing()
         )

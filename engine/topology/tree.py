@@ -84,12 +84,14 @@ class _Tree:
     def _facts(self, name: str) -> Iterator[str]:
         if (service := self._services.get(name)) is None:
             return
+        # Beside a port, Unix sockets are mostly internal.
+        public = [it for it in service.listeners if it.address.port or it.pool]
         texts = list(
             dict.fromkeys(
                 (it.address.path or f"port {it.address.port}")
                 + (f" of pool {it.pool}" if it.pool else "")
                 for it in sorted(
-                    service.listeners, key=lambda it: (it.address.path, it.address.port)
+                    public or service.listeners, key=lambda it: (it.address.path, it.address.port)
                 )
             )
         )

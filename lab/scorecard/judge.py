@@ -343,7 +343,7 @@ def _has_open_incident(recording: Recording, at: float) -> bool:
 
 
 def _has_right_service(incident: IncidentRecord, scene: FaultScene, recording: Recording) -> bool:
-    return _matches(incident.service, scene.services) and all(
+    return _matches(_blamed(incident), scene.services) and all(
         any(_matches(it.service, (pattern,)) for it in recording.incidents)
         for pattern in (scene.services if scene.is_separate else ())
     )
@@ -365,7 +365,7 @@ def _is_rightly_confirmed(incident: IncidentRecord, scene: Scene) -> bool:
     return (
         isinstance(scene, FaultScene)
         and _has_right_cause(incident, scene)
-        and (not incident.service or _matches(incident.service, scene.services))
+        and (not incident.service or _matches(_blamed(incident), scene.services))
         and (not scene.objects or not incident.object or _matches(incident.object, scene.objects))
     )
 
@@ -402,3 +402,9 @@ def _main_incident(recording: Recording) -> IncidentRecord:
 
 def _matches(service: str, patterns: Iterable[str]) -> bool:
     return bool(service) and any(fnmatchcase(service, pattern) for pattern in patterns)
+
+
+def _blamed(incident: IncidentRecord) -> str:
+    """Return the service at fault. For an external dependency, the incident's service is its caller."""
+    kind, _, name = incident.object.partition(":")
+    return name if kind == "external" and incident.is_confirmed else incident.service

@@ -129,12 +129,14 @@ class EvidenceCollector:
             for it in window.checks.critical(now_ms)
             if it.is_site_outage and service in services_behind(it, window)
         ]
+        # A schema has no time of change, and is often read only because something fails.
+        earliest_ms = readings.started_ms - (0 if is_http else SITE_ONSET_MS)
         broken_ms = (
             it.seen_ms - it.onset_ms
             for it in sites
-            if it.service == service
+            if (it.service == service or not is_http)
             and it.recorded.value in OWN_STATUSES
-            and readings.started_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
+            and earliest_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
         )
         return AgentEvidence(
             has_site_down=any(

@@ -4,15 +4,22 @@ from engine.agents.fixes.processes import has_own_symptoms
 from engine.agents.fixes.repair_planning import plan
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import FaultKind, Hypothesis, RestartService
+from engine.core.types import FaultKind, Hypothesis, RestartService, ServiceName
 from engine.symptoms.backlogs import growing_queue
 from engine.symptoms.broken_links import answers_any_caller
 from engine.symptoms.check_causes import needs_operator
 from engine.symptoms.exception_surges import own_error_spike
-from engine.symptoms.logged_causes import is_unmanaged, line_needing_operator, released_ms
+from engine.symptoms.logged_causes import (
+    find_cause_line,
+    is_unmanaged,
+    line_needing_operator,
+    released_ms,
+)
+from engine.symptoms.new_errors import repeats_exception
 from engine.symptoms.orchestrator_findings import finding_needing_operator
 from engine.symptoms.persistent_slowness import is_slow_but_working, stays_slow_after_restart
 from engine.symptoms.probe_evidence import user_impact_since_ms
+from engine.symptoms.site_outages import services_of_failing_sites
 from engine.symptoms.suppression import is_overdue, is_widespread_failure
 from engine.symptoms.traffic_suspects import fails_only_on_some_routes, fails_since_start
 from engine.telemetry.sliding_window import SlidingWindow
@@ -45,6 +52,7 @@ def needs_escalation(
         return True
     throws = suspected.kind is FaultKind.ERRORS and (
         own_error_spike(window, service, now_ms) is not None
+        or _throws_for_site(window, service, now_ms)
         or fails_since_start(window, service, now_ms)
         or fails_only_on_some_routes(window, service, now_ms)
     )
@@ -71,3 +79,16 @@ def needs_escalation(
         return False
     found = plan((suspected,), window, manifest, now_ms, now_ms, frozenset(), catalogue)
     return found is None or any(isinstance(it, RestartService) for it in found.actions)
+
+
+def _throws_for_site(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether ``service`` answers each probe of its site with an exception of an unknown kind."""
+    return (
+        service in services_of_failing_sites(window, now_ms)
+        and any(
+            it.is_site_outage and it.service == service and it.recorded.value == 500
+            for it in window.checks.critical(now_ms)
+        )
+        and repeats_exception(window, service, now_ms)
+        and find_cause_line(window, service, now_ms) is None
+    )

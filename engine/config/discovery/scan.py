@@ -246,6 +246,7 @@ async def _map_services(
         return ScanResult((), (), Metrics(""))
     from engine.config.discovery.health_and_metrics import with_health
     from engine.config.discovery.mapping import map_once, with_mapped_calls
+    from engine.config.discovery.site_logs import with_site_logs
     from engine.config.discovery.targets import read_states, service_target
 
     states = await read_states([it for it in services if it.pid])
@@ -259,5 +260,10 @@ async def _map_services(
         with_health(services), run_in_daemon_thread(lambda: map_once(targets, known, sites))
     )
     return ScanResult(
-        healthy, with_mapped_calls(calls, system_map), Metrics(""), None, system_map, health
+        tuple(with_site_logs(it, system_map) for it in healthy),
+        with_mapped_calls(calls, system_map),
+        Metrics(""),
+        None,
+        system_map,
+        health,
     )

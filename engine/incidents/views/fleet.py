@@ -198,7 +198,9 @@ def _health(
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.cadence.status_ms or not answers:
             return Health.UNKNOWN, "" if window.cadence.status_ms else "no status"
-    elif is_stopped(window, name) and (spec := window.manifest.spec(name)) and spec.job:
+    elif (
+        is_stopped(window, ServiceName(name)) and (spec := window.manifest.spec(name)) and spec.job
+    ):
         return Health.OK, "not running now"  # A job that has not run since the boot looks stopped.
     elif work := _ongoing_operation(name, window, now_ms):
         return Health.WARN, work
