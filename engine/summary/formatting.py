@@ -253,7 +253,7 @@ def short_headline(account: IncidentSummary) -> str:
 
 def _with_sites(account: IncidentSummary, text: str) -> str:
     """Begin a headline with the host names of the sites that are down."""
-    names = [it for it in failing_sites(account.findings) if "." in it]
+    names = [it for it in failing_sites(account.findings) or [account.site] if "." in it]
     if not names:
         return text
     if not text[1:2].isupper():

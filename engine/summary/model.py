@@ -220,6 +220,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The result of that action, once the incident has closed without a confirmed failure."""
     is_unverified: bool = False
     """Whether the incident was closed without evidence of a recovery."""
+    site: str = ""
+    """The only site that leads to the failing services, if users are affected."""
     is_removed: bool = False
     """Whether the incident was closed because its service left the fleet."""
 

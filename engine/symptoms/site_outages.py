@@ -31,6 +31,8 @@ def unrelated_backends(
     own = [it for it in down if it.service in failing]
     backends = {ServiceName(name) for it in sites for name in it.callees}
     proxies = {ServiceName(it.proxy) for it in sites}
+    if not own and proxies.issuperset(failing):
+        own = down  # The proxy's log or probe has shown their outage first.
     if not own and (backends.isdisjoint(failing) or not proxies.isdisjoint(failing)):
         return frozenset()
     names = {it.site for it in own}
@@ -76,3 +78,11 @@ def services_of_failing_sites(window: SlidingWindow, now_ms: int) -> set[Service
     """Return the services of the sites that are down, unless that is all sites, which locates nothing."""
     down = {it.site: it.service for it in window.checks.critical(now_ms) if it.is_site_outage}
     return set(down.values()) if window.checks.sites.keys() - down.keys() else set()
+
+
+def only_site_of(window: SlidingWindow, services: Collection[ServiceName]) -> str:
+    """Return the site that leads to ``services``, or "" unless there is exactly one."""
+    above = {*services}.union(*map(window.manifest.callers_of, services))
+    sites = window.checks.sites.values()
+    found = [it.name for it in sites if it.proxy in services or not above.isdisjoint(it.callees)]
+    return found[0] if len(found) == 1 else ""

@@ -23,7 +23,13 @@ from engine.core.types import (
     SignalKind,
     SourceKind,
 )
-from engine.diagnosis.scope import is_apart_from_users, is_user_facing, scope_of
+from engine.diagnosis.scope import (
+    causes_of,
+    initial_services,
+    is_apart_from_users,
+    is_user_facing,
+    scope_of,
+)
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import IncidentResolution
 from engine.stream.changes import change_as_of
@@ -46,6 +52,7 @@ from engine.summary.phrases import VISITORS
 from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
 from engine.summary.what_changed import what_changed
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.site_outages import only_site_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2
@@ -114,7 +121,8 @@ def closed_incident_summary(
         what_changed=before.what_changed if before is not None else None,
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
-    return build_summary(incident, council, seen, lambda it: read.get(it.template))
+    summary = build_summary(incident, council, seen, lambda it: read.get(it.template))
+    return replace(summary, site=before.site if before is not None else "")
 
 
 def recorded_summary(
@@ -197,6 +205,9 @@ def open_incident_summary(
         found = what_changed(incident, council, feelings.change_history, suspects, since_ms)
         seen = replace(seen, what_changed=found)
     account = build_summary(incident, council, seen, reads)
+    if window is not None and felt.subject and not felt.is_kept:
+        failing = causes_of(incident) or initial_services(incident, council.manifest)
+        account = replace(account, site=only_site_of(window, failing))
     if feelings is not None:
         feelings.told[incident.key] = account
     return account

@@ -10,6 +10,7 @@ from engine.consensus.cluster.fleet_manifest import CallSpec
 from engine.summary.builder import build_summary
 from engine.summary.findings import failing_sites
 from engine.summary.formatting import headline
+from engine.symptoms.site_outages import only_site_of
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, WEB, WIKI, WORKER, Site
@@ -97,3 +98,11 @@ def test_an_external_dependency_is_the_cause_and_nothing_is_restarted(server):
     fail(server, "shop.test", 504)
     server.run(30)
     assert (server.cause.finding.object.name, server.actions) == ("pay.test:443", [])
+
+
+def test_a_site_is_named_without_its_probe_only_if_no_other_leads_to_the_service(server):
+    assert [only_site_of(server.windows[0], [it]) for it in (WIKI, DB, PROXY)] == [
+        "wiki.test",
+        "",
+        "",
+    ]
