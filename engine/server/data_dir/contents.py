@@ -79,6 +79,8 @@ KINDS = (
     DataFileKind("actuator/hands.sqlite", "services' runs", 64 * MIB, "the actuator: 10,000 actions"),
     DataFileKind("actuator/compose/**", "the images kept for Compose", MIB, "one file per service"),
     DataFileKind("actuator/alone.json", "a node's actions while disconnected", MIB, "its newest 1,000 actions"),
+    DataFileKind("actuator/synthetic/**", "the map, and the results of probes and heartbeats", 32 * MIB, "the numbers of sites, services and jobs"),
+    DataFileKind("actuator/discovery.json", "the last ports and definitions of services", 4 * MIB, "one entry per service"),
     DataFileKind("actuator/repair.token", "a token", KIB, "written once"),
     DataFileKind("actuator/credentials/**", "the passwords of monitoring accounts", MIB, "two files per data store"),
     DataFileKind("actuator/incident-evidence/**", "snapshots that the engine has not stored yet", 32 * MIB, "the actuator: 500 snapshots", False),
