@@ -132,6 +132,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     session: SessionTarget | None = None
     """The database session or client at fault, if the readings show exactly one."""
     site: str = ""
+    outage_of: str = ""
+    """If another site of the same service is down for another reason, the first site of this outage."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

@@ -34,6 +34,11 @@ from engine.diagnosis.incident_evidence import (
 )
 from engine.diagnosis.scope import causes_of, initial_services, is_user_facing, scope_of, suspects
 from engine.diagnosis.service_ranking import rank
+from engine.diagnosis.shared_backends import (
+    causes_of_siblings,
+    unclaimed_deployments,
+    without_claimed_lines,
+)
 from engine.diagnosis.similar_incidents import weigh_by_history
 from engine.diagnosis.timing import (
     LAG_MS,
@@ -121,7 +126,7 @@ def collect_evidence(
         symptom_findings=frozenset(
             it.digest for it in findings if it.is_critical and _is_symptom(it, incident, manifest)
         ),
-        deployments=tuple(suspected(window)),
+        deployments=unclaimed_deployments(suspected(window), causes_of_siblings(incident, machine)),
         changeable=_changeable(incident, machine, window, possible),
         is_blocked_by_change=any(
             not _is_release(it, window) and blocks_requests(window, it.service, now_ms)
@@ -164,6 +169,8 @@ def collect_ranking(
     hypotheses = (
         weigh_by_history(found.hypotheses, incident, machine) if uses_history else found.hypotheses
     )
+    claimed = causes_of_siblings(incident, machine)
+    hypotheses = tuple(without_claimed_lines(it, claimed) for it in hypotheses)
     named = {it.service for it in hypotheses}
     named |= {location_of(it, manifest) for it in evidence.findings if it.is_cause}
     return OwnRanking(

@@ -9,7 +9,7 @@ outside the scope is a separate incident, and so is one that begins later (``bel
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.finding_refs import is_site_subject, is_visitors, machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -123,15 +123,34 @@ def suspects(
     If the incident is about a service that is down, only that service and its dependencies are
     suspects, because a caller cannot bring it down.
     """
+    waiting = list(waiting)
     elsewhere = frozenset[ServiceName]().union(
         *(scope.causes for scope in other_scopes(incident, waiting, manifest))
     )
+    if siblings(incident, waiting):
+        elsewhere -= _visited(incident)
     subject = ServiceName(incident.subject)
     if not _is_down(subject, incident, manifest):
         return scope_of(incident, manifest).suspects - elsewhere
     reached_by = graph_of(manifest).reached_by
     below = (spec.name for spec in manifest.service if subject in reached_by[spec.name])
     return frozenset(below) - (elsewhere - {subject})
+
+
+def siblings(
+    incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState]
+) -> list[IncidentLifecycleState]:
+    """Return the open incidents in which the same backend fails other sites, for another reason."""
+    return [
+        it
+        for it in waiting
+        if it.key != incident.key and any(map(is_site_subject, (it.subject, incident.subject)))
+        if not _visited(it).isdisjoint(_visited(incident))
+    ]
+
+
+def _visited(incident: IncidentLifecycleState) -> set[ServiceName]:
+    return {it.signal.service for it in incident.anomalies if is_visitors(it.signal.caller)}
 
 
 def is_about_findings(incident: IncidentLifecycleState) -> bool:

@@ -34,6 +34,8 @@ class ShownFinding(msgspec.Struct, frozen=True):
     is_critical: bool = False
     value: int = 0
     since_ms: int = 0
+    site: str = ""
+    """The site whose requests fail, if the finding shows that."""
 
     @property
     def statement(self) -> str:

@@ -94,6 +94,7 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
         is_critical=finding.severity is FindingSeverity.CRITICAL,
         value=finding.value,
         since_ms=finding.since_ms,
+        site=_line(finding.site),
     )
 
 

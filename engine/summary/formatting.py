@@ -252,8 +252,9 @@ def short_headline(account: IncidentSummary) -> str:
 
 
 def _with_sites(account: IncidentSummary, text: str) -> str:
-    """Begin a headline with the host names of the sites that are down."""
-    names = [it for it in failing_sites(account.findings) or [account.site] if "." in it]
+    """Begin a headline with the host names of the affected sites."""
+    logged = sorted({it.site for it in account.findings} - {""})
+    names = [it for it in failing_sites(account.findings) or logged or [account.site] if "." in it]
     if not names:
         return text
     if not text[1:2].isupper():

@@ -221,7 +221,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     is_unverified: bool = False
     """Whether the incident was closed without evidence of a recovery."""
     site: str = ""
-    """The only site that leads to the failing services, if users are affected."""
+    """The only site that leads to the failing services, unless its users are known to be served."""
     is_removed: bool = False
     """Whether the incident was closed because its service left the fleet."""
 

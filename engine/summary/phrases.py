@@ -7,6 +7,7 @@ second afterwards.
 import re
 from collections.abc import Sequence
 
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.core.types import (
     Anomaly,
     EndSession,
@@ -24,8 +25,6 @@ from engine.core.types import (
 )
 from engine.summary.guarded_phrases import guarded_action_phrase
 
-VISITORS = "visitors"
-"""The caller in the signals of requests that an access log shows."""
 _TENSE_CHOICE = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
 
 FAULT_PHRASES = {
@@ -153,13 +152,13 @@ def describe_anomaly(anomaly: Anomaly, *, over: bool = True) -> str:
 def is_finding_anomaly(anomaly: Anomaly) -> bool:
     """Check whether ``anomaly`` stands for the critical finding of a direct check."""
     is_event = anomaly.signal.kind is SignalKind.EVENTS and anomaly.observed_permille == 1_000
-    return is_event or anomaly.signal.caller == VISITORS
+    return is_event or is_visitors(anomaly.signal.caller)
 
 
 def _finding_phrase(anomaly: Anomaly) -> str:
     """Describe an anomaly that stands for a check's finding, and so has no measured values; else ""."""
     signal = anomaly.signal
-    if signal.caller == VISITORS:
+    if is_visitors(signal.caller):
         how = "[are|were] slow" if signal.kind is SignalKind.LATENCY else "[fail|failed]"
         return f"user requests to {signal.service} {how}"
     if is_finding_anomaly(anomaly):

@@ -6,7 +6,8 @@ has the signal kind ``EVENTS``. Findings are suppressed during restarts and depl
 
 from collections.abc import Mapping
 
-from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.finding_refs import VISITORS as VISITORS
+from engine.consensus.cluster.finding_refs import machine_subject, site_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine.cause_status import OVERLOAD_CHECK
 from engine.core.lifecycle import STARTING_STATES
@@ -15,8 +16,6 @@ from engine.symptoms.suppression import suppressed_until_ms
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
-VISITORS = "visitors"
-"""The caller name for the requests in access logs."""
 FINDING_PERMILLE = 995
 OVERLOADED_HOST = OVERLOAD_CHECK
 """The id of the check whose critical finding explains slowness in all services of a machine."""
@@ -79,7 +78,9 @@ def signal_of(finding: TrackedFinding, manifest: Manifest) -> SignalId:
     if not finding.is_traffic:
         return SignalId(service, SignalKind.EVENTS)
     kind = SignalKind.LATENCY if finding.check.fault is FaultKind.SLOW else SignalKind.ERRORS
-    return SignalId(service, kind, VISITORS)
+    return SignalId(
+        service, kind, site_subject(finding.outage_of) if finding.outage_of else VISITORS
+    )
 
 
 def location_of(finding: TrackedFinding, manifest: Manifest) -> ServiceName:

@@ -1,8 +1,9 @@
 """The names under which findings and symptoms are muted. They are stored in the ledger. No I/O."""
 
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.core.types import Finding, MuteKind, SignalId, SignalKind
 from engine.stream.mutes import short_id
-from engine.symptoms.finding_anomalies import VISITORS, signal_of
+from engine.symptoms.finding_anomalies import signal_of
 from engine.symptoms.logged_causes import find_cause_line
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.probe_failures import PROBE
@@ -45,7 +46,7 @@ def findings_behind(window: SlidingWindow, signal: SignalId, now_ms: int) -> lis
 def symptom_targets(window: SlidingWindow, signal: SignalId, now_ms: int) -> list[str]:
     """Return a target for each way in which ``signal`` fails now."""
     service, status = signal.service, window.status(signal.service)
-    if signal.kind is SignalKind.EVENTS or signal.caller == VISITORS:
+    if signal.kind is SignalKind.EVENTS or is_visitors(signal.caller):
         return [finding_target(it) for it in findings_behind(window, signal, now_ms)]
     is_crashing = status is not None and (
         not status.alive or window.dead_for(service, now_ms, 10_000)[0]

@@ -2,13 +2,11 @@
 
 from collections.abc import Collection
 
+from engine.checks.sites.outages import OWN_STATUSES
 from engine.core.types import ServiceName
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
-
-OWN_STATUSES = frozenset(range(300, 501))
-"""The failures that show a running service, as opposed to a proxy that cannot reach it."""
 
 
 def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset[ServiceName]:

@@ -59,6 +59,7 @@ class TrackedFinding(NamedTuple):
     cleanups: tuple[Cleanup, ...] = ()
     certificate_fix: CertificateFix | None = None
     site: str = ""
+    outage_of: str = ""
 
     @property
     def service(self) -> ServiceName:
@@ -215,6 +216,7 @@ class CheckResults:
             cleanups=finding.cleanups,
             certificate_fix=finding.certificate_fix,
             site=finding.site or (finding.object.name if finding.object.kind == "site" else ""),
+            outage_of=finding.outage_of,
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

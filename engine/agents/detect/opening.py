@@ -12,13 +12,17 @@ from engine.agents.detect.mute_reports import MuteReporter
 from engine.agents.detect.symptom_attribution import SymptomAttributor
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
-from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.finding_refs import is_site_subject, machine_subject
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
     IncidentStatus,
 )
-from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS, machine_subjects
+from engine.consensus.state_machine.incident_opening import (
+    MAX_OPEN_INCIDENTS,
+    allows_site_subjects,
+    machine_subjects,
+)
 from engine.core.lifecycle import START_OUTAGE_MS
 from engine.core.types import (
     MAX_ITEMS,
@@ -152,6 +156,10 @@ class IncidentOpener:
         self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
     ) -> str | None:
         """Return the service of a failing site, so that unrelated sites do not count as one that flaps."""
+        if allows_site_subjects(self._council):
+            sites = (it.signal.caller for it in anomalies if is_site_subject(it.signal.caller))
+            if site := next((it for it in sites if it not in taken), None):
+                return site
         down = services_of_failing_sites(self._window, now.unix_ms).difference(taken)
         return next((it.signal.service for it in anomalies if it.signal.service in down), None)
 
@@ -201,9 +209,8 @@ class IncidentOpener:
         That is ``subject`` itself or, for a machine that the ledger cannot name, one of the
         machine's services.
         """
-        if subject == self._council.manifest.objective.subject or subject in machine_subjects(
-            self._council
-        ):
+        others = (self._council.manifest.objective.subject, *machine_subjects(self._council))
+        if subject in others or is_site_subject(subject):
             return subject
         return next((it for it in self._services_of(subject) if it not in taken), None)
 

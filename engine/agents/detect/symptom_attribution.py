@@ -14,6 +14,7 @@ import msgspec
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
@@ -27,7 +28,6 @@ from engine.diagnosis.scope import (
     scope_of,
 )
 from engine.symptoms.change_suspects import requested_undo_signals, sharing_suspected_release
-from engine.symptoms.finding_anomalies import VISITORS
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
 from engine.symptoms.site_outages import services_behind
@@ -218,7 +218,10 @@ def _same_user_impact(
         it.signal
         for it in anomalies
         if it.signal.service in scope.shows_at | scope.suspects
-        and (it.signal.caller == VISITORS or (it.signal.caller == USERS and VISITORS in callers))
+        and (
+            is_visitors(it.signal.caller)
+            or (it.signal.caller == USERS and any(map(is_visitors, callers)))
+        )
     }
 
 

@@ -6,12 +6,14 @@ from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.checks.model import FindingSeverity
 from engine.checks.sites.history import INTERVAL_MS
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
     IncidentStatus,
 )
 from engine.consensus.state_machine.check_findings import active_findings
+from engine.consensus.state_machine.incident_opening import allows_site_subjects
 from engine.core.types import (
     CauseIdentified,
     Digest,
@@ -33,7 +35,7 @@ from engine.diagnosis.direct_causes import (
 from engine.diagnosis.scope import causes_of, is_about_findings, is_user_facing, scope_of
 from engine.diagnosis.timing import LAG_MS, LEAD_MS, MAX_DETECTION_MS
 from engine.symptoms.change_suspects import suspected
-from engine.symptoms.finding_anomalies import OVERLOADED_HOST, VISITORS, signal_of
+from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
 from engine.symptoms.site_outages import services_behind, unrelated_backends
@@ -155,7 +157,7 @@ class IncidentFindings:
             services |= {it.service for it in seen if is_external_caller(it.caller, manifest)}
         # Of several sites that fail together, the first leads. Its cause may explain the others.
         down = {it.service for it in self._window.checks.critical(now_ms) if it.is_site_outage}
-        first = next((it.service for it in loud if it.caller == VISITORS), None)
+        first = next((it.service for it in loud if is_visitors(it.caller)), None)
         if first in down:
             services -= down - {first}
         opened_by = known.opened_by if known is not None else frozenset()
@@ -185,7 +187,7 @@ class IncidentFindings:
         """Check whether a site's outage has the cause of ``incident``. If not, it needs its own incident."""
         outage, manifest = self._outages[incident.key], self._council.manifest
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
-        opening = [it.signal for it in incident.anomalies if it.signal.caller == VISITORS]
+        opening = [it.signal for it in incident.anomalies if is_visitors(it.signal.caller)]
         if signal in opening[:1]:
             return True
         if any(finding.digest in self._recorded(it) for it in self._council.open_incidents):
@@ -195,6 +197,13 @@ class IncidentFindings:
         if cause is not None and cause.finding.check.id == OVERLOADED_HOST:
             return True
         blamed = {*causes_of(incident), *(cause.finding.affected if cause else ())}
+        is_other_outage = any(
+            it.service == signal.service and it.caller != signal.caller for it in opening[:1]
+        )
+        if is_other_outage and allows_site_subjects(self._council):
+            is_down = any(self._window.dead_for(it, finding.seen_ms)[0] for it in blamed)
+            if cause is None and not is_down:
+                return False  # Only direct evidence ties the two outages of one backend together.
         sites, needed = self._window.checks.sites.values(), services_behind(finding, self._window)
         if len(sites) < 2:
             return finding.service in scope_of(incident, manifest).suspects and (

@@ -1,6 +1,7 @@
 """The limits that a finding, or the lack of one, puts on a plan. No I/O."""
 
 from engine.agents.detect import detection
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.core.types import (
     Hypothesis,
     RemediationPlan,
@@ -14,7 +15,6 @@ from engine.diagnosis.timing import (
 )
 from engine.diagnosis.waits import SYMPTOM_ONLY_KINDS
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.finding_anomalies import VISITORS
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIN_CLIENTS = 3
@@ -57,7 +57,7 @@ def rests_on_few_clients(window: SlidingWindow, plan: RemediationPlan, now_ms: i
         return False
     return not any(
         it.signal.service in near
-        and it.signal.caller != VISITORS
+        and not is_visitors(it.signal.caller)
         and it.signal.kind not in _CLIENT_MADE_KINDS
         for it in detection.fast_anomalies(window, manifest, now_ms)
     )

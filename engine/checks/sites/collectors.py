@@ -29,6 +29,7 @@ from engine.checks.sites.findings import (
     site_health,
 )
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult, Uptime
+from engine.checks.sites.outages import separated
 from engine.checks.sites.read.probes import TIMEOUT_S, probe_page, probe_port
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import PageTarget, PortTarget, page_targets, port_targets
@@ -266,11 +267,14 @@ class SiteCollector(Collector):
     def _findings(
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
     ) -> Iterator[CheckFinding]:
-        for page, history in filter(
-            None, (failing_page(self._histories(it)) for it in self._pages)
-        ):
-            if history.is_down and history.result:
-                yield site_finding(page, history, history.result, once=context.once)
+        failing = filter(None, (failing_page(self._histories(it)) for it in self._pages))
+        yield from separated(
+            [
+                (site_finding(page, it, it.result, once=context.once), it)
+                for page, it in failing
+                if it.result
+            ]
+        )
         yield from removal_findings(
             self._memory.worked, {it.name for it in self._pages}, context.now_ms
         )

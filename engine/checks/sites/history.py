@@ -47,6 +47,10 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     contrary_since_ms: int = 0
     is_on_host: bool = False
     """Whether the server last ran in this machine's own network, and not in a container's."""
+    served_ms: int = 0
+    """When the last complete response arrived."""
+    outage_of: str | None = None
+    """The ``CheckFinding.outage_of`` of the current outage, once that is decided."""
 
     def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
         """Record a result.
@@ -66,12 +70,13 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
         if not self.contrary or not 0 <= now_ms - self.probed_ms <= MAX_GAP_MS:
             self.contrary, self.contrary_since_ms = 0, now_ms
         self.probed_ms = now_ms
+        self.served_ms = now_ms if result.is_complete else self.served_ms
         if fails != self.is_down:
             self.contrary += 1
             has_lasted = is_certain or now_ms - self.contrary_since_ms >= CONFIRM_MS
             if self.contrary < MIN_RESULTS or (fails and not has_lasted):
                 return
-            self.is_down, self.since_ms = fails, self.contrary_since_ms
+            self.is_down, self.since_ms, self.outage_of = fails, self.contrary_since_ms, None
         self.contrary, self.result = 0, result
         if not fails and (is_proof or now_ms - self.since_ms >= NEW_OUTAGE_MS):
             self.has_worked = True

@@ -8,6 +8,10 @@ from engine.core.types import Digest, Finding, ObjectRef, ServiceName
 
 MACHINE_SUBJECT = "host"
 """The subject of an incident about the engine's own machine."""
+SITE_SUBJECT_PREFIX, SITE_SUBJECTS_SINCE = "site:", (5, 2)
+"""An incident is about a site if that site's backend has another incident, for another site."""
+VISITORS = "visitors"
+"""The caller in a signal from an access log or a site's probe. A site's subject can stand in for it."""
 MAX_NUMBER = (1 << 63) - 1
 MAX_DIGEST_BYTES = 32
 MAX_UNIX_MS = 1 << 45
@@ -84,6 +88,21 @@ def machine_subject(node: str) -> str:
     ``node`` is empty for the engine's own machine.
     """
     return f"{MACHINE_SUBJECT}-{node}" if node else MACHINE_SUBJECT
+
+
+def site_subject(site: str) -> str:
+    """Return the subject of an incident about one site."""
+    return SITE_SUBJECT_PREFIX + _plain(site)[:100]
+
+
+def is_site_subject(subject: str) -> bool:
+    """Check whether ``subject`` has the form of ``site_subject``."""
+    return subject.startswith(SITE_SUBJECT_PREFIX) and is_plain_name(subject)
+
+
+def is_visitors(caller: str) -> bool:
+    """Check whether the caller in a signal stands for the visitors of all sites or of one."""
+    return caller == VISITORS or is_site_subject(caller)
 
 
 def _plain(name: str) -> str:

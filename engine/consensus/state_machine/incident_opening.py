@@ -3,7 +3,11 @@
 from collections.abc import Sequence
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.finding_refs import (
+    SITE_SUBJECTS_SINCE,
+    is_site_subject,
+    machine_subject,
+)
 from engine.consensus.state_machine.closing import begin_attempt, escalate_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.severity import release_set_severity, require_valid_severity
@@ -232,9 +236,15 @@ def subject_of(docket: MachineState, key: IncidentKey) -> str:
     if key != docket.next_key(subject):
         raise OperationIgnored("the incident number is not the next in sequence")
     is_known = subject == docket.manifest.objective.subject or subject in machine_subjects(docket)
+    is_known |= allows_site_subjects(docket) and is_site_subject(subject)
     if not is_known and docket.manifest.spec(subject) is None:
         raise OperationIgnored("the incident is about neither the SLO nor a monitored service")
     return subject
+
+
+def allows_site_subjects(state: MachineState) -> bool:
+    """Check whether the ledger's format allows an incident about one site."""
+    return state.law.catalogue.version >= SITE_SUBJECTS_SINCE
 
 
 def machine_subjects(docket: MachineState) -> dict[str, str]:

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from engine.agents.detect.sources import alert_digest
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.cause_status import incident_cause
@@ -26,6 +27,7 @@ from engine.core.types import (
 from engine.diagnosis.scope import (
     causes_of,
     initial_services,
+    is_about_findings,
     is_apart_from_users,
     is_user_facing,
     scope_of,
@@ -48,7 +50,6 @@ from engine.summary.builder import (
 from engine.summary.formatting import describe_response, follow_up_task, headline
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
-from engine.summary.phrases import VISITORS
 from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
 from engine.summary.what_changed import what_changed
 from engine.symptoms.call_graph import with_dependencies
@@ -205,7 +206,11 @@ def open_incident_summary(
         found = what_changed(incident, council, feelings.change_history, suspects, since_ms)
         seen = replace(seen, what_changed=found)
     account = build_summary(incident, council, seen, reads)
-    if window is not None and felt.subject and not felt.is_kept:
+    if (
+        window is not None
+        and not felt.is_kept
+        and (felt.subject or not is_about_findings(incident))
+    ):
         failing = causes_of(incident) or initial_services(incident, council.manifest)
         account = replace(account, site=only_site_of(window, failing))
     if feelings is not None:
@@ -346,7 +351,7 @@ def agreed_anomalies(
     agent with the median measurement.
     """
     known = {spec.name for spec in council.manifest.service}
-    callers = {call.caller for call in council.manifest.call} | known | {"", VISITORS}
+    callers = {call.caller for call in council.manifest.call} | known | {""}
     voices = Counter(
         signal for seen in incident.witnesses.values() for signal in {it.signal for it in seen}
     )
@@ -354,7 +359,9 @@ def agreed_anomalies(
     for seen in incident.witnesses.values():
         for it in seen:
             signal = it.signal
-            named = signal.service in known and signal.caller in callers
+            named = signal.service in known and (
+                signal.caller in callers or is_visitors(signal.caller)
+            )
             if named and voices[signal] > council.genesis.f:
                 found.setdefault(signal, []).append(it)
     # Use the median of the agents' measurements.

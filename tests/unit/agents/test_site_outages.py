@@ -7,6 +7,17 @@ from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.core.types import (
+    Citation,
+    CitationKind,
+    FaultKind,
+    Hypothesis,
+    HypothesisEvidence,
+    SignalId,
+    SignalKind,
+)
+from engine.diagnosis.scope import causes_of
+from engine.diagnosis.shared_backends import without_claimed_lines
 from engine.summary.builder import build_summary
 from engine.summary.findings import failing_sites
 from engine.summary.formatting import headline
@@ -37,13 +48,14 @@ def server():
     return found
 
 
-def fail(server, name, status, service=None):
+def fail(server, name, status, service=None, outage_of=""):
     server.find(
         SITE_DOWN,
         service or BACKENDS[name],
         object=CheckedObject("site", name),
         site=name,
         value=status,
+        outage_of=outage_of,
     )
     server.findings[name] = server.findings.pop(SITE_DOWN.id)
 
@@ -88,6 +100,43 @@ def test_two_causes_are_two_incidents_that_end_separately(server, pause_s, first
     server.run(120, step_s=2)
     assert open_sites(server) == [[first]]
     assert PROXY not in {it.service for it in server.actions}
+
+
+@pytest.mark.parametrize("recovers", ["shop.test", "admin.test", "wiki.test"])
+def test_sites_of_one_backend_with_different_causes_have_their_own_incidents(server, recovers):
+    names = ["shop.test", "admin.test", "wiki.test"]
+    for name in names:
+        fail(server, name, 500, WEB, outage_of="" if name == names[0] else name)
+        server.run(30)
+    assert open_sites(server) == [[it] for it in sorted(names)]
+    assert {name for it in server.incidents for name in causes_of(it)} <= {WEB}
+
+    del server.findings[recovers]
+    server.run(120, step_s=2)
+    assert open_sites(server) == [[it] for it in sorted(names) if it != recovers]
+    assert len(server.incidents) == 3
+
+
+def test_a_dead_database_also_explains_a_site_of_the_same_backend_that_fails_later(server):
+    server.kill(DB)
+    fail(server, "shop.test", 500)
+    server.run(20)
+    fail(server, "admin.test", 500, WEB, outage_of="admin.test")
+    server.run(20)
+
+    assert len(server.incidents) == 1
+
+
+def test_a_logged_cause_belongs_to_the_incident_that_named_it_first():
+    def logged(cause):
+        line = HypothesisEvidence(
+            SignalId(WEB, SignalKind.LOGS), 3_000, "text", Citation(CitationKind.LOG, cause)
+        )
+        return Hypothesis(WEB, FaultKind.REFUSED, 900, (line,))
+
+    claimed = [logged("credential-refused")]
+    assert without_claimed_lines(claimed[0], claimed) == Hypothesis(WEB, FaultKind.ERRORS, 900, ())
+    assert without_claimed_lines(logged("permission-denied"), claimed).kind is FaultKind.REFUSED
 
 
 def test_an_external_dependency_is_the_cause_and_nothing_is_restarted(server):
