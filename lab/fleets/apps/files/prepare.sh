@@ -27,6 +27,8 @@ a2dissite -q 000-default
 a2ensite -q mail
 sed -i "s/dbuser=''/dbuser='roundcube'/; s/dbpass=''/dbpass='webmail-password'/; s/dbtype=''/dbtype='mysql'/" /etc/roundcube/debian-db.php
 sed -i "s/localhost:587/localhost:25/; s/= '%[up]'/= ''/" /etc/roundcube/config.inc.php
+# All visitors use one account, which three failed logins would lock for a minute after an outage.
+echo "\$config['login_rate_limit'] = 0;" >>/etc/roundcube/config.inc.php
 postconf -e myhostname=mail.example.test inet_protocols=ipv4 mailbox_transport=lmtp:unix:private/dovecot-lmtp
 echo 'ssl = no' >/etc/dovecot/conf.d/10-ssl.conf
 cat >/etc/dovecot/local.conf <<'CONF'
