@@ -143,21 +143,25 @@ def ledger_findings(
     """Yield the confirmed cause of ``incident``, then the active findings that f + 1 agents cite for it."""
     if (cause := incident_cause(council, incident).finding) is not None:
         yield cause
-    case = council.cases.get(incident.key)
-    cited = [
-        Digest(source.digest)
-        for source, agents in (case.sources.items() if case is not None else ())
-        if source.kind is SourceKind.CHECK and council.says_enough(agents)
-    ]
-    active = active_findings(council)
+    cited, active = _cited(incident, council), active_findings(council)
     yield from (active[it] for it in cited if it in active)
     if not cited and incident.status is IncidentStatus.OPEN:
         # The first notification can be sent before the agents cite what opened the incident.
         opened_by = {it.signal.service for it in incident.anomalies if is_finding_anomaly(it)}
-        for it in active.values():
+        taken = {it for other in council.open_incidents for it in _cited(other, council)}
+        for it in (it for digest, it in active.items() if digest not in taken):
             subject = it.service or machine_subject(it.object.node)
             if it.severity == FindingSeverity.CRITICAL and subject in opened_by:
                 yield it
+
+
+def _cited(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> list[Digest]:
+    case = machine.cases.get(incident.key)
+    return [
+        Digest(source.digest)
+        for source, agents in (case.sources.items() if case is not None else ())
+        if source.kind is SourceKind.CHECK and machine.says_enough(agents)
+    ]
 
 
 def findings_of(

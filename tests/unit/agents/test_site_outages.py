@@ -7,6 +7,7 @@ from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     Citation,
     CitationKind,
@@ -115,6 +116,18 @@ def test_sites_of_one_backend_with_different_causes_have_their_own_incidents(ser
     server.run(120, step_s=2)
     assert open_sites(server) == [[it] for it in sorted(names) if it != recovers]
     assert len(server.incidents) == 3
+
+
+def test_an_incident_without_citations_does_not_show_the_site_of_another(server):
+    fail(server, "shop.test", 500)
+    server.run(30)
+    fail(server, "admin.test", 500, WEB, outage_of="admin.test")
+    server.run(30)
+    later = server.incidents[-1]
+    server.council.cases[later.key].sources.clear()
+    later.status = IncidentStatus.OPEN
+
+    assert open_sites(server) == [["admin.test"], ["shop.test"]]
 
 
 def test_a_dead_database_also_explains_a_site_of_the_same_backend_that_fails_later(server):
