@@ -124,7 +124,7 @@ class ConfigFiles:
             pinned = Path(f"/proc/self/fd/{handle}")
             if not pinned.is_file():
                 raise OSError(errno.EINVAL, "it is not a regular file")
-            with pinned.open("rb") as file:
+            with open(pinned, "rb", opener=_open_unnoticed) as file:
                 # The kernel's own files have the size 0, and some of them block a reader.
                 return file.read(min(os.fstat(handle).st_size, MAX_BYTES + 1))
         finally:
@@ -152,6 +152,14 @@ class ConfigFiles:
             else:
                 current /= step
         return current
+
+
+def _open_unnoticed(path: str, flags: int) -> int:
+    """Keep the access time, by which the change log tells whether a service has loaded an edit."""
+    try:
+        return os.open(path, flags | os.O_NOATIME)
+    except PermissionError:
+        return os.open(path, flags)
 
 
 def _is_pattern(path: str) -> bool:
