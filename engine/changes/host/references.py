@@ -6,11 +6,12 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from engine.topology.proxy.model import CERTIFICATE_SUFFIXES
+
 SETTINGS_SUFFIXES = (
     ".conf", ".cfg", ".cnf", ".ini", ".toml", ".yaml", ".yml", ".properties", ".hcl", ".vcl",
     ".config", ".env",
 )  # fmt: skip
-CERTIFICATE_SUFFIXES = (".crt", ".pem", ".cer", ".cert", ".key")
 APPLICATION_SETTINGS = (
     ".env", ".env.local", ".env.prod", ".env.production", ".env.production.local", ".htaccess",
     ".user.ini", "wp-config.php", "configuration.php", "LocalSettings.php", "gunicorn.conf.py",

@@ -31,7 +31,10 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     programs: str
     """A regular expression for the names of the server's executables."""
     defaults: tuple[str, ...] = ()
-    """The files that the server reads if no argument names one. ``{version}`` is from its name."""
+    """The files that the server reads if no argument names one. ``{version}`` is from its name.
+
+    Those of a reverse proxy are in ``engine.topology.proxy.programs``.
+    """
     file_options: tuple[str, ...] = ()
     prefix_options: tuple[str, ...] = ()
     """The options that name the directory to which other paths are relative."""
@@ -51,7 +54,6 @@ SERVERS = (
     Server(
         name="nginx",
         programs=r"nginx(?:-debug)?|openresty",
-        defaults=("/etc/nginx/nginx.conf", "/usr/local/nginx/conf/nginx.conf"),
         file_options=("-c",),
         prefix_options=("-p",),
         check=("-t", "-q"),
@@ -62,7 +64,6 @@ SERVERS = (
     Server(
         name="apache",
         programs=r"apache2?(?:ctl)?|httpd",
-        defaults=("/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf"),
         file_options=("-f",),
         prefix_options=("-d",),
         further=("/etc/apache2/envvars", "/etc/php/*/apache2/php.ini"),
@@ -73,7 +74,6 @@ SERVERS = (
     Server(
         name="haproxy",
         programs="haproxy",
-        defaults=("/etc/haproxy/haproxy.cfg",),
         file_options=("-f",),
         prefix_options=("-C",),
         check=("-c",),
@@ -82,7 +82,6 @@ SERVERS = (
     Server(
         name="caddy",
         programs="caddy",
-        defaults=("/etc/caddy/Caddyfile",),
         file_options=("--config", "-c"),
         check=("validate",),
         check_options=("--adapter", "--envfile"),

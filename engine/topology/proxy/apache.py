@@ -8,7 +8,6 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from engine.core.codec import Malformed
 from engine.topology.proxy.apache_routes import ApacheRoutes
 from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
 from engine.topology.proxy.model import (
@@ -18,6 +17,8 @@ from engine.topology.proxy.model import (
     VirtualHost,
     binding_of,
     host_names,
+    root_paths,
+    tls_paths,
 )
 
 MAX_VARIABLE_CHARS, MAX_VARIABLES_PER_LINE = 256, 8
@@ -47,7 +48,14 @@ def parse(source: ConfigSource) -> ProxyConfig:
     root, parser = Directive("", [], []), _Parser(source)
     parser.include(source.main_files[0], root, 0)
     problems = ("Sites that mod_macro defines are not read.",) if root.blocks("use") else ()
-    return ProxyConfig(hosts=tuple(_hosts(root, parser.server_root)), problems=problems)
+    base = parser.server_root
+    hosts = tuple(_hosts(root, base))
+    return ProxyConfig(
+        hosts=hosts,
+        problems=problems,
+        tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),
+        document_roots=root_paths(base, root.all_words("documentroot")),
+    )
 
 
 def _hosts(root: Directive, server_root: str) -> Iterator[VirtualHost]:
@@ -116,7 +124,7 @@ def _log_format(text: str) -> str:
 
 class _Parser:
     def __init__(self, source: ConfigSource) -> None:
-        self._read = source.include
+        self._read, self._reject = source.include, source.reject
         self._variables = dict(source.environment)
         self._defined = set(re.findall(r" -D ?(\S+)", " ".join(source.words)))
         self._modules: set[str] = set()
@@ -131,7 +139,7 @@ class _Parser:
                 if not line.startswith("#") and (words := self._words(line)):
                     self._add(Directive(words[0].lower(), words[1:], []), stack, depth)
             if len(stack) > 1:
-                raise Malformed("a section is not closed")
+                self._reject("a section is not closed")
 
     def _words(self, line: str) -> list[str]:
         line = _VARIABLE.sub(
@@ -153,9 +161,9 @@ class _Parser:
 
     def _add(self, directive: Directive, stack: list[Directive], depth: int) -> None:
         match directive.name, directive.arguments:
+            case name, _ if name.startswith("</") and len(stack) == 1:
+                self._reject("a section is closed that was not opened")
             case name, _ if name.startswith("</"):
-                if len(stack) == 1:
-                    raise Malformed("a section is closed that was not opened")
                 stack.pop()
             case name, _ if stack[-1] is self._skipped:
                 stack += [self._skipped] * name.startswith("<")

@@ -23,6 +23,8 @@ from engine.topology.proxy.model import (
     addresses_of,
     binding_of,
     host_names,
+    root_paths,
+    tls_paths,
 )
 
 _HANDLERS = {
@@ -81,7 +83,8 @@ def parse(source: ConfigSource) -> ProxyConfig:
         )
     else:
         blocks = Caddyfile(source).blocks(path, text)
-        options = Directive("", [], blocks).at("")
+        root = Directive("", [], blocks)
+        options = root.at("")
         storage = options.at("storage").value("root") or "".join(options.words("storage")[1:2])
         hosts = [it for each in blocks if each.name for it in _site_hosts(each, options)]
         has_redirects = {"off", "disable_redirects"}.isdisjoint(options.words("auto_https"))
@@ -89,10 +92,15 @@ def parse(source: ConfigSource) -> ProxyConfig:
         posixpath.basename(it)[:-4]: it
         for it in source.find(stored_certificates(source.environment, storage))
     }
+    named = (posixpath.join(source.directory, it) for at in hosts for it in at.certificates)
+    tls_files = tls_paths(source.directory, root.all_words(), named)
     hosts = [_with_files(it, stored, source.directory) for it in hosts]
     if has_redirects and (plain := binding_of(options.value("http_port") or "80", is_tls=False)):
         hosts += _redirects(hosts, plain)
-    return ProxyConfig(hosts=tuple(hosts))
+    roots = (it.directory for host in hosts for it in host.locations)
+    return ProxyConfig(
+        hosts=tuple(hosts), tls_files=tls_files, document_roots=root_paths(source.directory, roots)
+    )
 
 
 def stored_certificates(environment: Mapping[str, str], storage: str = "") -> str:

@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterator
 from itertools import count
 
-from engine.core.codec import Malformed
 from engine.topology.proxy.directives import ConfigSource, Directive, require_count, require_depth
 
 MAX_VALUE_CHARS, MAX_ARGUMENTS = 1_024, 64
@@ -59,10 +58,10 @@ class Caddyfile:
             if token not in ("\n", "{", "}"):
                 words.append(token[1:-1] if token[0] in '"`' else token)
                 continue
-            _end_line(stack, words, token)
+            _end_line(stack, words, token, self._source)
             words = []
         if len(stack) > 1:
-            raise Malformed("a block is not closed")
+            self._source.reject("a block is not closed")
         return stack[0]
 
     def _expand(
@@ -96,14 +95,16 @@ class Caddyfile:
             yield filled[:MAX_VALUE_CHARS]
 
 
-def _end_line(stack: list[list[Directive]], words: list[str], end: str) -> None:
+def _end_line(
+    stack: list[list[Directive]], words: list[str], end: str, source: ConfigSource
+) -> None:
     if words or end == "{":
         stack[-1].append(Directive("".join(words[:1]), words[1:], []))
     if end == "{":
         # The placeholder tells an empty block from a line without one.
         stack.append(stack[-1][-1].children)
         stack[-1].append(Directive("{", [], []))
+    elif end == "}" and len(stack) == 1:
+        source.reject("a file has an unexpected '}'")
     elif end == "}":
-        if len(stack) == 1:
-            raise Malformed("a file has an unexpected '}'")
         stack.pop()

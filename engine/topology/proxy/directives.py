@@ -37,6 +37,17 @@ class ConfigSource(NamedTuple):
     """Returns the files that ``include`` would read for a pattern."""
     containers: Callable[[str], Sequence[Container]]
     """Returns the containers at a Docker endpoint."""
+    is_lenient: bool = False
+    """Whether to read on after a syntax error, to find the files of a configuration that is broken."""
+
+    def reject(self, reason: str) -> None:
+        """Report a syntax error after which the parser can continue.
+
+        Raises:
+            Malformed: The source is not lenient.
+        """
+        if not self.is_lenient:
+            raise Malformed(reason)
 
     def options(self, *names: str) -> list[str]:
         """Return the values of these command-line options. The case of long options is ignored."""
@@ -83,6 +94,12 @@ class Directive(NamedTuple):
         for it in self.children:
             yield it
             yield from it.descendants()
+
+    def all_words(self, name: str = "") -> Iterator[str]:
+        """Yield the arguments of the directives at any depth, or of those with this name."""
+        for it in self.descendants():
+            if name in ("", it.name):
+                yield from it.arguments
 
 
 def require_depth(depth: int) -> None:

@@ -4,7 +4,7 @@ import errno
 import os
 import posixpath
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
@@ -21,9 +21,12 @@ CLOCK_TICK_NS = 20_000_000
 class ConfigFiles:
     """The files of one configuration, and the reasons why some could not be read."""
 
-    def __init__(self, root: Path) -> None:
-        """Read below ``root``, at which absolute paths and links start."""
-        self._root = root
+    def __init__(self, root: Path, notify: Callable[[str], object] = lambda _: None) -> None:
+        """Read below ``root``, at which absolute paths and links start.
+
+        ``notify`` gets each path before it is first consulted.
+        """
+        self._root, self._notify = root, notify
         self._paths = self._bytes = 0
         self.read: list[str] = []
         self.problems: list[str] = []
@@ -46,6 +49,7 @@ class ConfigFiles:
 
     def _watch(self, path: str) -> Path:
         if path not in self._stamps:
+            self._notify(path)
             self._stamps[path] = self._stamp(path)
         return self.resolve(path)
 

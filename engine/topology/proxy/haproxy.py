@@ -19,6 +19,7 @@ from engine.topology.proxy.model import (
     VirtualHost,
     addresses_of,
     binding_of,
+    tls_paths,
 )
 
 MAX_VARIABLES_PER_WORD, MAX_WORD_CHARS = 8, 1_024
@@ -62,7 +63,11 @@ def parse(source: ConfigSource) -> ProxyConfig:
                 tcp += (
                     it for rule in frontend.rules(is_tls=False) for it in rule.location.upstreams
                 )
-    return ProxyConfig(hosts=tuple(hosts), tcp_upstreams=tuple(dict.fromkeys(tcp)))
+    return ProxyConfig(
+        hosts=tuple(hosts),
+        tcp_upstreams=tuple(dict.fromkeys(tcp)),
+        tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),
+    )
 
 
 def _sections(source: ConfigSource) -> Directive:

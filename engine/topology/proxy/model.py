@@ -1,5 +1,6 @@
 """The configuration of a reverse proxy, independent of its syntax. No I/O."""
 
+import posixpath
 import re
 from collections.abc import Iterable
 from enum import StrEnum
@@ -8,6 +9,7 @@ import msgspec
 
 MAX_LOCATIONS = 256
 """The limit for the rules that are read for one virtual host."""
+CERTIFICATE_SUFFIXES = (".crt", ".pem", ".cer", ".cert", ".key")
 _AUTHORITY = re.compile(r"(?:\[([\da-f:.]+)\]|([\w.-]*))(?::(\d{1,5}))?", re.ASCII)
 _PORTS = {
     "": 80, "http": 80, "ws": 80, "h2c": 80, "grpc": 80, "https": 443, "wss": 443, "h2": 443,
@@ -94,6 +96,22 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The main file and all that it includes."""
     problems: tuple[str, ...] = ()
     """A sentence for each part that was not read."""
+    tls_files: tuple[str, ...] = ()
+    """All certificates, keys and authorities that it names. The proxy does not renew them itself."""
+    document_roots: tuple[str, ...] = ()
+    """The main directory of each site or location, without those of aliases."""
+
+
+def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:
+    """Return ``certificates``, and the words that name a certificate or a key, as seen from ``base``."""
+    named = (posixpath.join(base, it) for it in words if it.endswith(CERTIFICATE_SUFFIXES))
+    return tuple(dict.fromkeys((*certificates, *named)))
+
+
+def root_paths(base: str, words: Iterable[str]) -> tuple[str, ...]:
+    """Return the directories that ``words`` name as seen from ``base``, each up to its first variable."""
+    fixed = filter(None, (it.partition("$")[0] for it in words))
+    return tuple(dict.fromkeys(posixpath.join(base, it) for it in fixed))
 
 
 def host_names(words: Iterable[str]) -> tuple[str, ...]:

@@ -6,9 +6,9 @@
 import posixpath
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 
-from engine.core.codec import Malformed
-from engine.topology.proxy.directives import ConfigSource, Directive, Include, require_depth
+from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
 from engine.topology.proxy.model import (
     AccessLog,
     Binding,
@@ -16,6 +16,8 @@ from engine.topology.proxy.model import (
     VirtualHost,
     binding_of,
     host_names,
+    root_paths,
+    tls_paths,
 )
 from engine.topology.proxy.nginx_routes import locations, servers_at, upstream_groups
 
@@ -38,7 +40,7 @@ def parse(source: ConfigSource) -> ProxyConfig:
     """
     root, base = Directive("", [], []), posixpath.dirname(source.main_files[0])
     for text in source.include(source.main_files[0]):
-        _parse(text, root, lambda it: source.include(posixpath.join(base, it)), 0)
+        _parse(text, root, source, 0)
     streams = ((it, upstream_groups(it)) for it in root.blocks("stream"))
     tcp_upstreams = (
         it
@@ -47,9 +49,12 @@ def parse(source: ConfigSource) -> ProxyConfig:
         if any("udp" not in each for each in server.values("listen"))
         for it in servers_at(server.value("proxy_pass"), groups)
     )
+    hosts = tuple(it for http in root.blocks("http")[:1] for it in _hosts(root, http, source))
     return ProxyConfig(
-        hosts=tuple(it for http in root.blocks("http")[:1] for it in _hosts(root, http, source)),
+        hosts=hosts,
         tcp_upstreams=tuple(dict.fromkeys(tcp_upstreams)),
+        tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),
+        document_roots=root_paths(source.directory or base, root.all_words("root")),
     )
 
 
@@ -106,33 +111,35 @@ def _bindings(server: Directive) -> Iterator[Binding]:
             yield found
 
 
-def _parse(text: str, parent: Directive, include: Include, depth: int) -> None:
+def _parse(text: str, parent: Directive, source: ConfigSource, depth: int) -> None:
     """Add the directives in ``text``, and in the files that it includes, to ``parent``."""
-    stack = [parent]
-    for words, end in _statements(text):
+    stack, base = [parent], posixpath.dirname(source.main_files[0])
+    for words, end in _statements(text, source):
         require_depth(depth + len(stack))
         if end == "}" and not words and len(stack) > 1:
             stack.pop()
         elif end == "}" or not words:
-            raise Malformed(f"a file has an unexpected {end!r}")
-        elif words[0] == "include" and len(words) == 2:
-            for included in include(words[1]):
-                _parse(included, stack[-1], include, depth + len(stack))
-        else:
+            source.reject(f"a file has an unexpected {end!r}")
+        elif words[0] != "include" or len(words) != 2:
             stack[-1].children.append(directive := Directive(words[0], words[1:], []))
             if end == "{":
                 stack.append(directive)
+        # A missing semicolon joins an include to its neighbour.
+        if source.is_lenient or len(words) == 2:
+            for pattern in (it for before, it in pairwise(words) if before == "include"):
+                for included in source.include(posixpath.join(base, pattern)):
+                    _parse(included, stack[-1], source, depth + len(stack))
     if len(stack) > 1:
-        raise Malformed("a block is not closed")
+        source.reject("a block is not closed")
 
 
-def _statements(text: str) -> Iterator[tuple[list[str], str]]:
+def _statements(text: str, source: ConfigSource) -> Iterator[tuple[list[str], str]]:
     """Yield the words of each statement, and the character that ends it."""
     words, position = list[str](), 0
     while found := _TOKEN.search(text, position):
         token, position = found[0], found.end()
         if token == "{" and words and words[0].endswith("_by_lua_block"):  # noqa: S105
-            words, position = [], _end_of_lua(text, position)
+            words, position = [], _end_of_lua(text, position, source)
         elif token in (";", "{", "}"):
             yield words, token
             words = []
@@ -140,13 +147,14 @@ def _statements(text: str) -> Iterator[tuple[list[str], str]]:
             word = token[1:-1] if token[0] in "\"'" else token
             words.append(_ESCAPE.sub(lambda it: _CONTROLS.get(it[1], it[1]), word))
     if words:
-        raise Malformed("a file ends within a statement")
+        source.reject("a file ends within a statement")
 
 
-def _end_of_lua(text: str, start: int) -> int:
+def _end_of_lua(text: str, start: int, source: ConfigSource) -> int:
     depth = 1
     for found in _LUA_TOKEN.finditer(text, start):
         depth += (found[0] == "{") - (found[0] == "}")
         if not depth:
             return found.end()
-    raise Malformed("a block of Lua is not closed")
+    source.reject("a block of Lua is not closed")
+    return len(text)

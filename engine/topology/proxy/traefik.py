@@ -19,6 +19,7 @@ from engine.topology.proxy.model import (
     VirtualHost,
     addresses_of,
     binding_of,
+    tls_paths,
 )
 from engine.topology.proxy.traefik_labels import label_config
 
@@ -32,11 +33,12 @@ def parse(source: ConfigSource) -> ProxyConfig:
         Malformed: The static configuration is invalid.
     """
     static, routing, problems = _static(source), _Routing(), list[str]()
-    providers = static.at("providers")
+    providers, words = static.at("providers"), list(static.all_words())
     for path in _dynamic_files(source, providers.at("file")):
         for text in source.include(path):
             try:
-                routing.add("file", parse_document(path, text))
+                routing.add("file", document := parse_document(path, text))
+                words += document.all_words()
             except Malformed as error:
                 problems.append(f"The configuration {path!r} was not read: {error}.")
     enabled = {it.name for it in providers.children if it.arguments != ["false"]}
@@ -52,6 +54,11 @@ def parse(source: ConfigSource) -> ProxyConfig:
         hosts=tuple(_hosts(static, routing, source.directory)),
         tcp_upstreams=tuple(dict.fromkeys(routing.tcp_upstreams())),
         problems=tuple(problems),
+        tls_files=tls_paths(
+            source.directory,
+            words,
+            (posixpath.join(source.directory, it) for it in routing.certificates),
+        ),
     )
 
 

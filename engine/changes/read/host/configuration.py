@@ -67,13 +67,43 @@ class ConfigurationSearch:
             for path, found in self._expand(current, current_use, is_include=current != pattern):
                 if references.is_certificate(path):
                     self.add_certificate(path, found)
-                elif path not in self.files or (self.files[path].chosen_by and not found.chosen_by):
+                elif self._is_wanted(path, found):
                     pending += self._add_file(path, found, bases)[: MAX_FILES * 4 - len(pending)]
 
     def add_certificate(self, path: str, use: FoundFile) -> None:
         """Add a certificate or a private key, if the file exists."""
         if path and len(self.certificates) < MAX_CERTIFICATES and self._paths.watch(path):
             self.certificates.setdefault(path, use)
+
+    def add_file(self, path: str, use: FoundFile) -> FileContent | None:
+        """Add one file without the files that it includes. Return it, unless it cannot be added."""
+        if path not in self.files and (
+            len(self.files) >= MAX_FILES or self._size_bytes >= MAX_TOTAL_BYTES
+        ):
+            self.is_truncated = True
+            return None
+        file = self._paths.read(path)
+        if file is not None and self._is_wanted(path, use):
+            self.files[path] = use
+            self._size_bytes += len(file.data)
+        return file
+
+    def add_document_roots(self, roots: Iterable[str]) -> None:
+        """Add directories from which a web server serves files."""
+        found = dict.fromkeys((*self.document_roots, *filter(None, roots)))
+        self.document_roots = list(found)[:MAX_DOCUMENT_ROOTS]
+
+    def author_of(self, file: FileContent) -> User | None:
+        """Return the user besides root who can edit a file, and so choose the paths in it."""
+        owner = user_with_id(file.uid, self.observed) if file.uid else None
+        return owner or controller_of([file.real_path], self.observed)
+
+    def can_read(self, user: User | None, file: FileContent) -> bool:
+        """Check whether ``user`` can read a file. None stands for this process."""
+        try:
+            return self._paths.reader.can_read(user, file)
+        except OSError:
+            return False
 
     def add_server(
         self,
@@ -144,55 +174,46 @@ class ConfigurationSearch:
             # A server that includes a whole directory chooses the files by their suffix.
             pattern, is_wanted = f"{pattern}/*", references.may_be_settings
         if any(it in pattern for it in "*?["):
-            self.wildcard_directories.add(_before_wildcard(pattern))
+            self.wildcard_directories.add(before_wildcard(pattern))
             use = msgspec.structs.replace(use, is_optional=True)
         elif not self._paths.watch(pattern):
             self._paths.read(pattern)  # This records a file in a directory that may not be entered.
         return [(it, use) for it in self._paths.glob(pattern) if is_wanted(it)]
 
+    def _is_wanted(self, path: str, use: FoundFile) -> bool:
+        """Check whether a file is new, or whether root names a file that only a user had named."""
+        return path not in self.files or bool(self.files[path].chosen_by and not use.chosen_by)
+
     def _add_file(
         self, path: str, use: FoundFile, bases: Sequence[str]
     ) -> list[tuple[str, FoundFile]]:
         """Add one file, and return the patterns that it includes."""
-        if len(self.files) >= MAX_FILES or self._size_bytes >= MAX_TOTAL_BYTES:
-            self.is_truncated = True
-            return []
-        file = self._paths.read(path)
+        file = self.add_file(path, use)
         if file is None:
             return []
-        self.files[path] = use
-        self._size_bytes += len(file.data)
         by = user_with_id(use.named_by) if use.named_by else use.chosen_by
-        if path.endswith(_CODE) or not self._can_read(by, file):
+        if path.endswith(_CODE) or not self.can_read(by, file):
             return []
         found = references.references_in(file.text)
         bases = list(filter(None, (found.server_root, *bases, posixpath.dirname(path))))
-        owner = user_with_id(file.uid, self.observed) if file.uid else None
-        by = owner or controller_of([file.real_path], self.observed) or by
+        by = self.author_of(file) or by
         inner = msgspec.structs.replace(use, named_by=0, chosen_by=by, is_optional=False)
         for name in found.certificates[:MAX_CERTIFICATES]:
             self.add_certificate(_resolve(name, bases), inner)
-        roots = (_resolve(it, bases) for it in found.document_roots[:MAX_DOCUMENT_ROOTS])
-        self.document_roots = list(dict.fromkeys((*self.document_roots, *roots)))[
-            :MAX_DOCUMENT_ROOTS
-        ]
+        roots = found.document_roots[:MAX_DOCUMENT_ROOTS]
+        self.add_document_roots(_resolve(it, bases) for it in roots)
         self.passes_to_php |= found.passes_to_php
         return [(_resolve(it, bases), inner) for it in found.includes[:MAX_FILES]]
 
-    def _can_read(self, user: User | None, file: FileContent) -> bool:
-        try:
-            return self._paths.reader.can_read(user, file)
-        except OSError:
-            return False
 
-
-def _before_wildcard(pattern: str) -> str:
+def before_wildcard(pattern: str) -> str:
+    """Return the directory in which the first wildcard of a pattern applies, or else the pattern."""
     return re.sub(r"[^/]*[*?\[].*", "", pattern)
 
 
 def _resolve(pattern: str, bases: Sequence[str]) -> str:
     """Return a path relative to the first of ``bases`` in which its part before any wildcard exists."""
-    fixed = _before_wildcard(pattern)
+    fixed = before_wildcard(pattern)
     base = next((it for it in bases if os.path.lexists(absolute(it, fixed))), bases[0])
     return absolute(base, pattern)
 

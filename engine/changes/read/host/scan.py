@@ -53,6 +53,7 @@ from engine.changes.read.host.processes import (
     read_only_files,
 )
 from engine.changes.read.host.programs import program_part
+from engine.changes.read.host.proxies import ProxyLaunch, ProxySearch, proxy_of
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
@@ -111,6 +112,8 @@ class ServiceScan:
         self._origins = PathOrigins(paths, None)
         self._owner: User | None = None
         """The user besides root whose manager runs the service, and who chose its name and program."""
+        self._launch_author: User | None = None
+        """The user besides root who can edit the service's definition or its variables."""
         self._unsafe_check: tuple[str, ...] = ()
         self.search = ConfigurationSearch(paths)
         self.server: Server | None = None
@@ -233,6 +236,7 @@ class ServiceScan:
             self.search.add(absolute("", pattern), use)
         for path in self.search.files:
             self._variables |= parse_variables(self.paths.text(path))
+        self._launch_author = self._origins.author_of(self.search.files) or author
         self._commands = [expand_words(it, self._variables) for it in launch.commands if it]
         self._directory = launch.directory or "".join(it.directory for it in memory.processes[-1:])
         self._origins.add_launch(launch, author, list(self.search.files), self._commands)
@@ -273,10 +277,12 @@ class ServiceScan:
                     activate="reload" if can_reload else "",
                 )
                 self.server = server
-                self.search.add_server(
-                    server, program, words, self._directory, use, self._origins.chooser
-                )
+                if not proxy_of(program):
+                    self.search.add_server(
+                        server, program, words, self._directory, use, self._origins.chooser
+                    )
                 break
+        self._find_proxy_files(use)
         for _, words in started:
             for token in references.settings_arguments(words):
                 path = absolute(self._directory, token)
@@ -292,6 +298,28 @@ class ServiceScan:
                 self._unsafe_check = use.validate
         if self.server is None:
             self._find_by_convention([it for it, _ in started if not is_general_program(it)])
+
+    def _find_proxy_files(self, use: FoundFile) -> None:
+        if self.server and not proxy_of(self.server.name):
+            return
+        for program, launch in self._proxy_launches():
+            if proxy := proxy_of(program):
+                by = self._owner or self._origins.program_chooser(program)
+                search = ProxySearch(self.search, self.paths, replace(use, chosen_by=by))
+                search.add(proxy, launch, self._origins.chooser)
+        for pattern in self.server.further if self.server else ():
+            self.search.add(pattern, use)
+
+    def _proxy_launches(self) -> Iterator[tuple[str, ProxyLaunch]]:
+        """Yield each proxy as its definition starts it, and as it runs or last ran."""
+        directory = self._memory.definition.launch.directory or "/"
+        for words in (it for it in self._commands if it and proxy_of(it[0])):
+            yield words[0], ProxyLaunch(words, directory, self._variables, self._launch_author)
+        for it in (each for each in self._memory.processes if proxy_of(each.executable)):
+            environ = proc.read(f"/proc/{it.pid}/environ") if self.pids else ""
+            variables = process_variables(environ) or self._variables
+            by = it.user if is_other(it.user) else self._launch_author
+            yield it.executable, ProxyLaunch(it.words, it.directory, variables, by)
 
     def _add_named(self, path: str, use: FoundFile) -> None:
         self.search.add(path, replace(use, chosen_by=self._origins.chooser(path)))
