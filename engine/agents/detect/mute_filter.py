@@ -5,12 +5,15 @@ returns the target of the covering mute, or "" if there is none.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 
+from engine.agents.detect import detection
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import MuteKind, MuteOrigin, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.change_suspects import sharing_suspected_release
 from engine.symptoms.finding_anomalies import VISITORS, signal_of
 from engine.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.symptoms.recovery import ALARM_PERMILLE
@@ -21,6 +24,10 @@ from engine.topology.health import Availability
 
 PROBE_FAILS_MS = 10_000
 """How long the probe must fail before a muted incident pages again."""
+_REQUEST_KINDS = frozenset(
+    {SignalKind.ERRORS, SignalKind.LATENCY, SignalKind.TRAFFIC, SignalKind.LOGS}
+)
+"""The symptoms that a failing site causes in the services that it shares with other sites."""
 
 
 class MuteFilter:
@@ -33,8 +40,13 @@ class MuteFilter:
         now_ms: int,
         probe_host: str = "",
         pending: Mapping[str, MuteOrigin] | None = None,
+        started_ms: Mapping[str, int] | None = None,
     ) -> None:
-        """Apply the ledger's mutes, and those in ``pending``, on which the agents have yet to agree."""
+        """Apply the ledger's mutes, and those in ``pending``, on which the agents have yet to agree.
+
+        ``started_ms`` has the time at which each mute began, which the ledger does not record.
+        """
+        self._started_ms = started_ms or {}
         self._machine = machine
         self._window = window
         self._now_ms = now_ms
@@ -128,7 +140,8 @@ class MuteFilter:
                     return ""
                 found += [mute] if it.digest in cited else []
         found.sort(key=lambda it: self.origins.get(it) is not MuteOrigin.OPERATOR)
-        return _all(found or self._of_recorded(cited)) or self._muted(before)
+        mute = _all(found or self._of_recorded(cited)) or self._muted(before)
+        return "" if mute and self._absorbs_unmuted(incident, passed_on) else mute
 
     def unrelated_services(self) -> frozenset[ServiceName]:
         """Return the muted services on which nothing that fails in an open incident depends."""
@@ -149,6 +162,52 @@ class MuteFilter:
             needed |= more
             waiting += more
         return frozenset(muted - needed)
+
+    def _absorbs_unmuted(
+        self, incident: IncidentLifecycleState, passed_on: Mapping[ServiceName, str]
+    ) -> bool:
+        """Check whether an alert or a later symptom that no mute covers is in the scope of ``incident``.
+
+        Such a symptom may never get an incident of its own.
+        """
+        machine = self._machine
+        scope = scope_of(incident, machine.manifest, joined_services(incident, machine))
+        subject = ServiceName(incident.subject)
+        shared = sharing_suspected_release(self._window, scope.causes or {subject})
+        near = scope.shows_at.union({subject}, shared, *map(machine.manifest.callers_of, shared))
+        # Each incident answers for its first symptoms, but one signal stands for any number of alerts.
+        first = {
+            it.signal
+            for each in machine.open_incidents
+            for it in each.anomalies
+            if it.likelihood_permille >= ALARM_PERMILLE
+            and (each.key != incident.key or it.signal.kind is not SignalKind.ALERT)
+        }
+        return any(
+            it.service in near and it not in first and not self._is_covered(it, passed_on)
+            for it in self._loud_signals
+        )
+
+    @cached_property
+    def _loud_signals(self) -> list[SignalId]:
+        """The signals that could open an incident now, apart from those of findings."""
+        found = detection.anomalies(self._window, self._machine.manifest, self._now_ms)
+        loud = (it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)
+        return [it for it in loud if it.kind is not SignalKind.EVENTS and it.caller != VISITORS]
+
+    def _is_covered(self, signal: SignalId, passed_on: Mapping[ServiceName, str]) -> bool:
+        """Check whether ``signal`` is muted, or follows from a muted cause or a muted site."""
+        service, cause = signal.service, passed_on.get(signal.service, "")
+        if self.of_signal(signal):
+            return True
+        if signal.kind is SignalKind.ALERT:
+            # An alert can be about anything, so the operator must have been able to see it.
+            started_ms = self._started_ms.get(cause, self._now_ms)
+            newest_ms = max(it.at_ms for it in self._window.alerts(service))
+            return bool(cause) and min(newest_ms, self._now_ms) <= started_ms
+        sites = (it for it in self._sites if service in (it.proxy, *it.callees))
+        is_shared = signal.kind in _REQUEST_KINDS and any(self._of_site(it.name) for it in sites)
+        return bool(cause) or is_shared
 
     def _dependencies(self, service: ServiceName) -> Iterator[ServiceName]:
         """Yield what ``service`` needs. A proxy with several backends works without a long-dead one."""

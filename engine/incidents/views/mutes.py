@@ -33,7 +33,13 @@ class MuteView:
     ) -> None:
         self._machine = machine
         self._window = window
-        self._filter = MuteFilter(machine, window, now_ms, probe_host)
+        self.started_ms: dict[int, int] = {
+            it.entry: before.started_ms.get(it.entry, now_ms) if before is not None else now_ms
+            for it in machine.mutes.values()
+        }
+        """When each mute was first seen, by the ledger entry that started it."""
+        started_ms = {target: self.started_ms[it.entry] for target, it in machine.mutes.items()}
+        self._filter = MuteFilter(machine, window, now_ms, probe_host, started_ms=started_ms)
         self._health = window.checks.site_health(now_ms)
         self._findings = {it.digest.hex(): it for it in window.checks.uncleared(now_ms)}
         self._causes: dict[str, frozenset[str]] = {

@@ -31,7 +31,8 @@ from engine.notify.warnings import WarningGrouper
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.symptoms.known_problems import KnownProblemsConfig
-from engine.telemetry.samples import ChecksObservation, LogObservation
+from engine.symptoms.mute_targets import finding_target
+from engine.telemetry.samples import AlertObservation, ChecksObservation, LogObservation
 from engine.topology import model
 from engine.topology.health import Availability, SiteHealth
 from tests.cluster_harness import AGENTS, OPERATOR
@@ -392,3 +393,67 @@ def test_the_incident_of_a_muted_service_does_not_hide_a_later_fault_of_its_data
     server.find(LOCK, DB)
     server.run(200)
     assert server.has_paged
+
+
+def fire_alert(server, service, fingerprint="disk"):
+    for window in server.windows:
+        window.add(AlertObservation(server.now_ms, service, fingerprint, firing=True))
+
+
+def log_faults(server, service, seconds):
+    for _ in range(seconds // 2):
+        for window in server.windows:
+            window.add(LogObservation(server.now_ms, service, "error", "failed", 9, "disk-full"))
+        server.run(2)
+
+
+@pytest.mark.parametrize("delay_s", [2, 120])
+def test_the_incident_of_a_muted_site_does_not_hide_a_later_alert_of_its_proxy(delay_s):
+    server = Server()
+    server.break_site(SITES[0])
+    server.run(16)
+    server.mute(SITES[0])
+    server.run(delay_s)
+    assert not server.has_paged
+    fire_alert(server, PROXY)
+    server.run(90)
+    assert server.has_paged
+
+
+def test_a_muted_cause_covers_the_earlier_alerts_of_its_callers_but_no_later_one():
+    server = Server()
+    server.kill(DB)
+    server.fail_users()
+    server.run(14)
+    fire_alert(server, WEB, "errors")
+    server.run(30)
+    server.mute(DB)
+    fire_alert(server, DB)
+    log_faults(server, WEB, 60)
+    assert not server.has_paged
+    fire_alert(server, WEB)
+    server.run(300, 4)
+    assert server.has_paged
+
+
+def test_a_muted_finding_does_not_hide_a_later_fault_in_its_services_log():
+    server = Server()
+    server.find(QUEUE, WORKER)
+    server.run(10)
+    (tracked,) = server.windows[0].checks.current(server.now_ms)
+    server.harness.say(OPERATOR, MuteStarted(server.harness.command(), finding_target(tracked)))
+    server.run(60)
+    server.sent = []
+    log_faults(server, WORKER, 90)
+    assert server.has_paged
+
+
+def test_the_log_of_a_muted_sites_proxy_does_not_page_while_the_site_recovers():
+    server = Server()
+    server.break_site(SITES[0])
+    server.run(30)
+    server.mute(SITES[0])
+    log_faults(server, PROXY, 30)
+    server.heal()
+    server.run(100)
+    assert not server.has_paged
