@@ -8,6 +8,7 @@ import msgspec
 from lab.replay.outcome import Outcome
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
+from lab.scorecard.judge import has_right_service
 from lab.scorecard.recording import IncidentRecord
 
 DELAY_TOLERANCE_S = 3.0
@@ -47,10 +48,7 @@ def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
             score, false_alarm=bool(outcome.incidents), is_plan_harmful=bool(outcome.first_plan)
         )
     main = _main_incident(scene, outcome)
-    right_service = _matches(main.service, scene.services) and all(
-        any(_matches(it.service, (pattern,)) for it in outcome.incidents)
-        for pattern in (scene.services if scene.is_separate else ())
-    )
+    right_service = has_right_service(main, scene, outcome.incidents)
     named = {
         main.cause,
         main.kind,

@@ -255,7 +255,9 @@ def judge(scene: Scene, recording: Recording) -> Score:
     incident = _main_incident(recording)
     notified = _notified_at(recording) is not None
     outage = has_outage(recording.visits)
-    right_service = isinstance(scene, FaultScene) and _has_right_service(incident, scene, recording)
+    right_service = isinstance(scene, FaultScene) and has_right_service(
+        incident, scene, recording.incidents
+    )
     objects = scene.objects if isinstance(scene, FaultScene) else ()
     named = incident.object or incident.orchestrator_object
     wrong = tuple(
@@ -342,9 +344,12 @@ def _has_open_incident(recording: Recording, at: float) -> bool:
     )
 
 
-def _has_right_service(incident: IncidentRecord, scene: FaultScene, recording: Recording) -> bool:
+def has_right_service(
+    incident: IncidentRecord, scene: FaultScene, incidents: Sequence[IncidentRecord]
+) -> bool:
+    """Check whether ``incident`` blames a service at fault, and each separate fault has one of ``incidents``."""
     return _matches(_blamed(incident), scene.services) and all(
-        any(_matches(it.service, (pattern,)) for it in recording.incidents)
+        any(_matches(it.service, (pattern,)) for it in incidents)
         for pattern in (scene.services if scene.is_separate else ())
     )
 

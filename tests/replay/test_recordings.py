@@ -7,8 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from engine.recording.file import read_recording
+from lab.replay.outcome import Outcome
 from lab.replay.player import replay
-from lab.replay.scoring import ReplayScore, regressions
+from lab.replay.scoring import ReplayScore, regressions, score_replay
 from lab.replay.suite import (
     RECORDINGS_DIR,
     find_recordings,
@@ -16,6 +17,8 @@ from lab.replay.suite import (
     replay_file,
     scenario_name,
 )
+from lab.scorecard.fleets import FaultScene
+from lab.scorecard.recording import IncidentRecord
 
 RECORDINGS = find_recordings([RECORDINGS_DIR])
 MAX_TOTAL_BYTES = 20_000_000
@@ -72,3 +75,12 @@ ACCEPTED = ReplayScore(
 def test_each_kind_of_regression_is_reported(changes):
     assert len(list(regressions(ACCEPTED, replace(ACCEPTED, **changes)))) == 1
     assert not list(regressions(ACCEPTED, replace(ACCEPTED, opened_s=1, planned_s=11)))
+
+
+@pytest.mark.parametrize("is_confirmed", [True, False])
+def test_a_confirmed_external_dependency_is_the_service_at_fault(is_confirmed):
+    scene = FaultScene("api-hangs", "", ("api.test*",), ("unreachable",), has_check=True)
+    incident = IncidentRecord(
+        "a#1", 0.0, service="shop", is_confirmed=is_confirmed, object="external:api.test:443"
+    )
+    assert score_replay(scene, Outcome(incidents=(incident,))).right_service is is_confirmed
