@@ -12,7 +12,7 @@ missing() { for it in "$@"; do command -v "${it%=*}" >/dev/null || echo "${it#*=
 
 debian=$(missing dockerd=docker.io containerd runc systemctl=systemd pkcheck=polkitd ip=iproute2 iptables \
   mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light apache2=apache2-bin caddy haproxy victoria-metrics chromium \
-  git git-lfs sqlite3 setfacl=acl logrotate mkfs.btrfs=btrfs-progs node=nodejs jcmd=default-jdk-headless "$@")
+  git git-lfs sqlite3 setfacl=acl logrotate mkfs.btrfs=btrfs-progs node=nodejs npm jcmd=default-jdk-headless "$@")
 if [ -n "$debian" ]; then
   command -v apt-get >/dev/null || fail "install these packages first:" $debian
   echo "installing" $debian
@@ -34,7 +34,14 @@ docker compose version >/dev/null 2>&1 || conda+=" docker-compose"
 if [ -n "$conda" ]; then
   installer=$(command -v micromamba || command -v conda) || fail "install micromamba, or these programs:" $conda
   echo "installing" $conda "from conda-forge"
-  [ -d "$prefix/conda-meta" ] && verb=install || verb=create
-  "$installer" "$verb" --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge $conda >/dev/null
+  # Unlike "create", this also works if npm has already put files into the prefix.
+  mkdir -p "$prefix/conda-meta" && touch "$prefix/conda-meta/history"
+  "$installer" install --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge $conda >/dev/null
   docker compose version >/dev/null 2>&1 || install -D -t /usr/local/lib/docker/cli-plugins "$prefix/bin/docker-compose"
+fi
+
+pm2_version=7.0.4
+if ! grep -qs "\"version\": \"$pm2_version\"" "$prefix/lib/node_modules/pm2/package.json"; then
+  echo "installing pm2 $pm2_version from npm"
+  npm install --global --prefix "$prefix" --ignore-scripts --no-audit --no-fund --loglevel=error "pm2@$pm2_version" >/dev/null
 fi
