@@ -166,7 +166,8 @@ def _known_addresses(
         )
     }
     current = {(it, Provenance.OBSERVED) for it in caller.peers}
-    current |= {(it, Provenance.CONFIGURED) for it in (*upstreams, *caller.mentions)}
+    configured = (*upstreams, *caller.mentions, *caller.named_sockets)
+    current |= {(it, Provenance.CONFIGURED) for it in configured}
     found = []
     for (address, provenance), at_ms in (seen_ms | dict.fromkeys(sorted(current), now_ms)).items():
         is_current = (address, provenance) in current
@@ -180,7 +181,8 @@ def _known_addresses(
             callees = tuple(
                 it.name
                 for it in services
-                if not it.proxy.hosts and not _shares_settings(caller, it)
+                if not it.proxy.hosts
+                and (address in caller.named_sockets or not _shares_settings(caller, it))
             )
         elif not callees:
             callees = tuple(

@@ -3,6 +3,7 @@
 The settings contain passwords, so only hosts, ports and the paths of sockets are returned.
 """
 
+import posixpath
 import re
 from collections.abc import Iterable, Iterator
 from itertools import islice
@@ -27,6 +28,7 @@ _SETTING = re.compile(
     re.IGNORECASE,
 )
 _SOCKET = re.compile(r"(?<![\w.-])(/[\w.-][\w./-]{0,100}\.sock(?:et)?)\b")
+_UNIX_ADDRESS = re.compile(r"(?<![\w/.-])unix:((?:/*[\w.-]+)(?:/[\w.-]+)*+)(?![\w$%{/])")
 _NOT_A_CALL = re.compile(
     r"[^=:]*(?:origin|allow|trust|public|redirect|callback|listen|bind|no_proxy|secret|passw|token)",
     re.IGNORECASE,
@@ -35,11 +37,23 @@ _NOT_A_CALL = re.compile(
 
 def mentioned_addresses(lines: Iterable[str]) -> frozenset[Address]:
     """Return the addresses in variables, arguments and lines of files. Port 0 is an unknown port."""
+    return frozenset(islice(dict.fromkeys(_addresses(_active(lines))), MAX_MENTIONS))
+
+
+def mentioned_sockets(lines: Iterable[str], directory: str) -> frozenset[Address]:
+    """Return the sockets that are written as ``unix:PATH``. A relative path starts at ``directory``.
+
+    This suits files that a service may not use in full. Their hosts and ports prove nothing, because
+    packages ship unused defaults such as ``localhost:3306``, at which some other server may listen.
+    """
+    found = (it for line in _active(lines) for it in _UNIX_ADDRESS.findall(line.partition("#")[0]))
+    paths = (posixpath.normpath(posixpath.join(directory, re.sub("/+", "/", it))) for it in found)
+    return frozenset(Address(path=it) for it in islice(dict.fromkeys(paths), MAX_MENTIONS))
+
+
+def _active(lines: Iterable[str]) -> Iterator[str]:
     texts = (it.strip() for it in lines if len(it) <= MAX_LINE_CHARS)
-    wanted = (
-        it for it in texts if not it.startswith(("#", ";", "//")) and not _NOT_A_CALL.match(it)
-    )
-    return frozenset(islice(dict.fromkeys(_addresses(wanted)), MAX_MENTIONS))
+    return (it for it in texts if not it.startswith(("#", ";", "//")) and not _NOT_A_CALL.match(it))
 
 
 def _addresses(lines: Iterable[str]) -> Iterator[Address]:

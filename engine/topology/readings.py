@@ -36,6 +36,8 @@ class ServiceReading(msgspec.Struct, frozen=True, kw_only=True):
     """The servers to which the service is connected or is connecting."""
     mentions: frozenset[Address] = frozenset()
     """The addresses in its environment, arguments and configuration files."""
+    named_sockets: frozenset[Address] = frozenset()
+    """The Unix sockets that its own directory in ``/etc`` names. No other service shares those files."""
     resolved: Mapping[str, tuple[str, ...]] = {}
     """The IP addresses of the host names that the service uses."""
     socket_ids: Mapping[str, str] = {}

@@ -7,7 +7,7 @@ from engine.checks.mapping.externals import external_findings, external_health
 from engine.checks.sites.targets import page_targets
 from engine.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.topology.builder import FORGET_AFTER_MS, MapMemory, build_map, known_connections
-from engine.topology.mentions import mentioned_addresses
+from engine.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.topology.model import Host, Listener, Service
 from engine.topology.proxy.model import (
     Address,
@@ -175,6 +175,22 @@ def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():
 )
 def test_settings_yield_addresses_and_no_secrets(lines, expected):
     assert [str(it) for it in mentioned_addresses(lines)] == expected
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("transport = lmtp:unix:private/store", ["/spool/private/store"]),
+        ("filters = unix:/run/a, unix:///run/b.sock", ["/run/a", "/run/b.sock"]),
+        ("dsn = mysql://localhost:3306 /run/mysqld/mysqld.sock", []),
+        ("filter = none # unix:/run/a", []),
+        ("listen = unix:/run/a", []),
+        ("password = unix:hunter2", []),
+        ("filter = unix:/run/a/$name", []),
+    ],
+)
+def test_files_that_may_be_unused_yield_only_explicit_sockets(line, expected):
+    assert sorted(it.path for it in mentioned_sockets([line], "/spool")) == expected
 
 
 def test_a_site_continues_through_a_second_proxy():

@@ -10,7 +10,12 @@ from msgspec.structs import replace
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import network_of, process_tree
 from engine.checks.mapping.read.containers import ContainerAddresses, read_container_addresses
-from engine.checks.mapping.read.settings import NameCache, read_hosts_file, read_mentions
+from engine.checks.mapping.read.settings import (
+    NameCache,
+    read_hosts_file,
+    read_mentions,
+    read_own_sockets,
+)
 from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, socket_ids
 from engine.topology.model import Instance, Service
 from engine.topology.proxy.model import Address
@@ -27,6 +32,7 @@ Sockets = dict[str, ProcessSockets]
 class _Settings(NamedTuple):
     at_ms: int
     mentions: frozenset[Address]
+    own_sockets: frozenset[Address]
     hosts_file: dict[str, tuple[str, ...]]
     container: ContainerAddresses
 
@@ -101,12 +107,15 @@ class ServiceReader:
         settings = self._settings[target] = self._settings.get(target) or _Settings(
             now_ms,
             read_mentions(pid),
+            read_own_sockets(pid, target.name),
             read_hosts_file(pid),
             read_container_addresses(target.containers),
         )
         seen = [it[target.name] for it in (*earlier, current.sockets) if target.name in it]
         peers = sorted({to for it in seen for to in (*it.connected, *it.connecting)})[:MAX_PEERS]
         proxy = config_of_processes(current.pids[target.name][:MAX_PROXY_PROCESSES])
+        # A data store often shares the settings of its clients. A proxy's files are parsed.
+        is_client = target.kind == "http" and not proxy.files
         reading = ServiceReading(
             service=service,
             networks=tuple(current.table(it).network for it in running),
@@ -115,8 +124,8 @@ class ServiceReader:
             published=settings.container.published,
             accepted=frozenset(at for it in seen for at in it.accepted),
             peers=frozenset(peers),
-            # A data store often shares the settings of its clients. A proxy's files are parsed.
-            mentions=frozenset() if target.kind != "http" or proxy.files else settings.mentions,
+            mentions=settings.mentions if is_client else frozenset(),
+            named_sockets=settings.own_sockets if is_client else frozenset(),
             proxy=proxy,
             error=_NEEDS_ROOT if _is_hidden(pid) else "",
         )
@@ -124,12 +133,11 @@ class ServiceReader:
         # A name is looked up only if it may explain a connection to another machine.
         is_remote = any(it.host and not it.host.startswith(("127.", "::1")) for it in peers)
         names = {it.host for it in (*upstreams, *settings.mentions) if is_remote}
+        used = (*upstreams, *reading.mentions, *reading.named_sockets, *peers)
         return replace(
             reading,
             resolved=self._names.resolve(names - settings.hosts_file.keys()) | settings.hosts_file,
-            socket_ids=socket_ids(
-                pid, (*upstreams, *reading.mentions, *peers, *(it.address for it in listeners))
-            ),
+            socket_ids=socket_ids(pid, (*used, *(it.address for it in listeners))),
         )
 
 

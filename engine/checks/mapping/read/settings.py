@@ -12,7 +12,7 @@ from pathlib import Path
 from engine.checks.datastores.read.processes import proc_text, status_numbers
 from engine.core.codec import Malformed
 from engine.core.net.host_names import is_address
-from engine.topology.mentions import mentioned_addresses
+from engine.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import Address
 
@@ -20,6 +20,11 @@ MAX_FILES, MAX_LINES = 4, 5_000
 MAX_NAMES, MAX_ADDRESSES_PER_NAME, MAX_LOOKUPS = 1_024, 32, 8
 LOOKUP_INTERVAL_S, LOOKUP_WAIT_S = 300.0, 0.5
 _FILE = re.compile(r"[^\s=*?\[]+\.(?:conf|cfg|cnf|ini|toml|ya?ml|json|properties|env)$")
+SETTINGS_DIRECTORY = "/etc"
+MAX_OWN_FILES = 16
+"""The limit for the files in a service's own directory, which are read once a minute."""
+_OWN_FILE = re.compile(r"\.(?:conf|cfg?|cnf|ini|toml|ya?ml|properties)$")
+_DIRECTORY_NAME = re.compile(r"\w[\w.-]*")
 
 
 def read_mentions(pid: int) -> frozenset[Address]:
@@ -33,6 +38,21 @@ def read_mentions(pid: int) -> frozenset[Address]:
         directory = str(Path(f"/proc/{pid}/cwd").readlink())
         lines += _lines(pid, (posixpath.join(directory, it) for it in (".env", *named[:MAX_FILES])))
     return mentioned_addresses(lines)
+
+
+def read_own_sockets(pid: int, service: str) -> frozenset[Address]:
+    """Return the Unix sockets in the settings files of ``/etc/SERVICE``, as process ``pid`` sees them."""
+    if not _DIRECTORY_NAME.fullmatch(service):
+        return frozenset()
+    try:
+        directory = str(Path(f"/proc/{pid}/cwd").readlink())
+        found = ConfigFiles(Path(f"/proc/{pid}/root")).find(f"{SETTINGS_DIRECTORY}/{service}/*.*")
+    except (OSError, Malformed):
+        return frozenset()
+    # A subdirectory may hold files that are only available, such as those of disabled modules.
+    own = f"{SETTINGS_DIRECTORY}/{service}"
+    paths = [it for it in found if posixpath.dirname(it) == own and _OWN_FILE.search(it)]
+    return mentioned_sockets(_lines(pid, paths[:MAX_OWN_FILES]), directory)
 
 
 def read_hosts_file(pid: int) -> dict[str, tuple[str, ...]]:
