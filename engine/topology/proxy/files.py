@@ -4,7 +4,7 @@ import errno
 import os
 import posixpath
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
@@ -21,9 +21,12 @@ CLOCK_TICK_NS = 20_000_000
 class ConfigFiles:
     """The files of one configuration, and the reasons why some could not be read."""
 
-    def __init__(self, root: Path) -> None:
-        """Read below ``root``, at which absolute paths and links start."""
-        self._root = root
+    def __init__(self, root: Path, notify: Callable[[str], object] = lambda _: None) -> None:
+        """Read below ``root``, at which absolute paths and links start.
+
+        ``notify`` gets each path before it is first consulted.
+        """
+        self._root, self._notify = root, notify
         self._paths = self._bytes = 0
         self.read: list[str] = []
         self.problems: list[str] = []
@@ -46,6 +49,7 @@ class ConfigFiles:
 
     def _watch(self, path: str) -> Path:
         if path not in self._stamps:
+            self._notify(path)
             self._stamps[path] = self._stamp(path)
         return self.resolve(path)
 
@@ -124,7 +128,7 @@ class ConfigFiles:
             pinned = Path(f"/proc/self/fd/{handle}")
             if not pinned.is_file():
                 raise OSError(errno.EINVAL, "it is not a regular file")
-            with pinned.open("rb") as file:
+            with open(pinned, "rb", opener=_open_unnoticed) as file:
                 # The kernel's own files have the size 0, and some of them block a reader.
                 return file.read(min(os.fstat(handle).st_size, MAX_BYTES + 1))
         finally:
@@ -152,6 +156,14 @@ class ConfigFiles:
             else:
                 current /= step
         return current
+
+
+def _open_unnoticed(path: str, flags: int) -> int:
+    """Keep the access time, by which the change log tells whether a service has loaded an edit."""
+    try:
+        return os.open(path, flags | os.O_NOATIME)
+    except PermissionError:
+        return os.open(path, flags)
 
 
 def _is_pattern(path: str) -> bool:
