@@ -8,13 +8,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 
 from engine.agents.detect import detection
+from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import MuteKind, MuteOrigin, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import sharing_suspected_release
-from engine.symptoms.finding_anomalies import VISITORS, signal_of
+from engine.symptoms.finding_anomalies import signal_of
 from engine.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.telemetry.check_results import TrackedFinding
@@ -87,7 +88,7 @@ class MuteFilter:
         if signal.caller == USERS:
             probed = [it for it in self._sites if self._probe_host in (it.name, *it.host_names)]
             return _all(self._of_site(it.name) for it in probed or self._sites)
-        is_shared = signal.kind is SignalKind.LOGS or signal.caller == VISITORS
+        is_shared = signal.kind is SignalKind.LOGS or is_visitors(signal.caller)
         return self._of_failing_sites(signal.service) if is_shared else ""
 
     def of_incident(self, incident: IncidentLifecycleState, before: str = "") -> str:
@@ -193,7 +194,9 @@ class MuteFilter:
         """The signals that could open an incident now, apart from those of findings."""
         found = detection.anomalies(self._window, self._machine.manifest, self._now_ms)
         loud = (it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)
-        return [it for it in loud if it.kind is not SignalKind.EVENTS and it.caller != VISITORS]
+        return [
+            it for it in loud if it.kind is not SignalKind.EVENTS and not is_visitors(it.caller)
+        ]
 
     def _is_covered(self, signal: SignalId, passed_on: Mapping[ServiceName, str]) -> bool:
         """Check whether ``signal`` is muted, or follows from a muted cause or a muted site."""
