@@ -17,6 +17,7 @@ from engine.consensus.cluster.certificate import (
     signers_of,
 )
 from engine.consensus.cluster.epoch_changes import describe_epoch_changes
+from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
@@ -371,13 +372,12 @@ def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None
     genesis, trusted = _trusted_genesis(certificate.body.cluster, trust)
     yield trusted
     epochs = _epoch_configs(genesis, path)
-    if not 0 <= certificate.body.epoch < len(epochs):
+    if (constitution := keys_and_policy_in(epochs, certificate.body.epoch)) is None:
         raise VerificationFailed(
             f"the certificate is from epoch {certificate.body.epoch}, but only epochs up "
-            f"to {len(epochs) - 1} can be verified here. Copy {EPOCHS_FILE_NAME} from the "
+            f"to {epochs[-1].epoch} can be verified here. Copy {EPOCHS_FILE_NAME} from the "
             "data directory next to the certificate"
         )
-    constitution = epochs[certificate.body.epoch]
     objection = certificate_rejection_reason(certificate, constitution, Ed25519Verifier())
     if objection:
         raise VerificationFailed(f"the certificate {objection}")

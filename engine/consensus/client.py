@@ -129,7 +129,7 @@ class Submitter:
         if began.charter.epoch > self._committee.epoch + 1:
             # An epoch was missed: catch up from the stored proofs.
             for earlier in self.charters():
-                if earlier.charter.epoch == self._committee.epoch + 1:
+                if earlier.charter.epoch > self._committee.epoch:
                     self._follow(earlier)
         self._follow(began)
 

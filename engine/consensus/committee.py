@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import lru_cache
+from weakref import ref
 
 from engine.consensus.clients import Key, open_submission_header
 from engine.consensus.cluster.genesis import Genesis
@@ -69,7 +70,8 @@ class Committee:
         self.unpack = unpack
         self.digest_of = lru_cache(MAX_CACHED_DIGESTS)(batch_digester(self.cluster, self.epoch))
         """Return the digest of a batch, which is the value that replicas vote on."""
-        self._following: Committee | None = None
+        self._following: Callable[[], Committee | None] = lambda: None
+        """A weak reference, so that the first committee does not keep all later ones in memory."""
         self._messages: VerifiedFrameCache[AnyMessage] = VerifiedFrameCache()
         self._submissions: VerifiedFrameCache[Key] = VerifiedFrameCache()
         """Cache of the frames whose signature was verified."""
@@ -82,9 +84,10 @@ class Committee:
 
         Keys may change between epochs, but the number of replicas and the quorum size do not.
         """
-        following = self._following
+        following = self._following()
         if following is None or following.genesis != charter:
-            following = self._following = Committee(charter, self.verifier, self.unpack)
+            following = Committee(charter, self.verifier, self.unpack)
+            self._following = ref(following)
             assert (following.n, following.f) == (self.n, self.f), (
                 "a new epoch cannot change n or f"
             )

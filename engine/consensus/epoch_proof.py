@@ -5,6 +5,9 @@ CHECKPOINT messages for the last entry therefore prove that configuration to the
 every other client.
 """
 
+from msgspec.structs import replace
+
+from engine.consensus.cluster.epoch_history import may_skip_to
 from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import EpochStartProof
 from engine.consensus.messages import StableCheckpoint
@@ -16,12 +19,15 @@ __all__ = ["next_committee"]
 def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
     """Verify the proof that a new epoch has started, and return that epoch's replicas.
 
-    The proof consists of signatures of the previous epoch's replicas (``committee``).
+    The proof consists of signatures of the previous epoch's replicas (``committee``). Epochs may be
+    missing in between if the new one has the same keys and policy as that of ``committee``.
 
     Raises:
         FrameRejected: The proof is not for the next epoch, or a quorum did not sign it.
     """
     charter = began.charter
+    if charter.epoch > committee.epoch + 1 and may_skip_to(committee.genesis, charter):
+        committee = committee.amended(replace(committee.genesis, epoch=charter.epoch - 1))
     if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:
         raise FrameRejected(
             "the epoch configuration is for another cluster, or not for the next epoch"

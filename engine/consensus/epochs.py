@@ -18,7 +18,12 @@ from engine.consensus.cluster.epoch_changes import (
     EpochConfig,
     OperatorChange,
 )
-from engine.consensus.cluster.epoch_history import StoredEpoch, expand_epoch, shorten_epoch
+from engine.consensus.cluster.epoch_history import (
+    StoredEpoch,
+    append_and_prune,
+    expand_epoch,
+    shorten_epoch,
+)
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.committee import Committee
@@ -49,15 +54,18 @@ class Epochs:
         settings: ConsensusSettings | None = None,
         head: tuple[int, bytes] | None = None,
         kept: SavedEpochState | None = None,
+        *,
+        keeps_all: bool = False,
     ) -> None:
         """Start tracking epochs from the start of the ledger, given the cluster's initial replicas.
 
         To resume instead, pass the last processed entry's number and hash (``head``) and the saved
-        epoch state (``kept``).
+        epoch state (``kept``). ``keeps_all`` turns off the pruning of old epochs.
         """
         chosen = settings or settings_of(committee.genesis)
         self.committees: list[Committee] = [committee]
-        """The committee of each epoch, indexed by epoch number."""
+        """The committee of each epoch that is not pruned, in order."""
+        self._keeps_all = keeps_all
         self._changes = EpochChanges(
             committee.genesis, committee.verifier, chosen.checkpoint_period
         )
@@ -66,7 +74,7 @@ class Epochs:
         self.boundary: int | None = None
         """The number of the current epoch's last entry, or None while no change is pending."""
         self._stored: list[StoredEpoch] = []
-        """The configurations of all epochs after the first, in their stored form."""
+        """The configurations of the committees after the first, in their stored form."""
         for stored in kept.charters if kept else ():
             self._begin(stored)
         if kept is not None:
@@ -85,24 +93,31 @@ class Epochs:
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The cluster's initial configuration (genesis) and those of all later epochs, in order."""
+        """The cluster's initial configuration (genesis) and those of the kept later epochs, in order."""
         return [committee.genesis for committee in self.committees]
 
     def last_of(self, epoch: int) -> int | None:
-        """Return the number of the last entry of ``epoch``, or None if it is not known yet."""
-        if epoch + 1 < len(self.committees):
-            return self.committees[epoch + 1].base[0]
-        return self.boundary if epoch + 1 == len(self.committees) else None
+        """Return the number of the last entry of ``epoch``, or None if it is not known yet.
+
+        The pruned epochs that follow ``epoch`` count as part of it.
+        """
+        if epoch < self.committee.epoch:
+            return self.committee_after(epoch).base[0]
+        return self.boundary if epoch == self.committee.epoch else None
+
+    def committee_after(self, epoch: int) -> Committee:
+        """Return the committee of the first kept epoch after ``epoch``, which must have ended."""
+        return next(it for it in self.committees if it.epoch > epoch)
 
     @property
     def revision(self) -> tuple[int, int]:
         """A version number of the epoch state. It increases whenever that state needs to be saved again."""
-        return len(self.committees), len(self._changes.ordered)
+        return self.committee.epoch + 1, len(self._changes.ordered)
 
     def committee_at(self, number: int) -> Committee:
         """Return the set of replicas whose keys must sign the ledger entry ``number``.
 
-        ``number`` must not be beyond the next entry.
+        ``number`` must not be beyond the next entry, or in a pruned epoch.
         """
         for committee in reversed(self.committees):
             if committee.base[0] < number:
@@ -151,7 +166,14 @@ class Epochs:
         if len(self.committees) > 1:
             self.committees[-2].clear_caches()  # Messages of the epoch that ends may still arrive.
         self._changes, self.boundary = self._changes.following(charter), None
-        self.committees.append(self.committee.amended(charter))
+        following = self.committee.amended(charter)
+        if self._keeps_all:
+            self.committees.append(following)
+        elif at := append_and_prune(self.committees, following, lambda it: it.genesis):
+            # The epoch after a gap cannot be stored as a difference.
+            whole = self.committees[at].genesis
+            assert isinstance(whole, EpochConfig), "every epoch after the first has an EpochConfig"
+            self._stored[at - 1 : at + 1] = [whole]
 
     def _hear(self, number: int, frame: bytes) -> None:
         try:

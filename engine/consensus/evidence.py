@@ -9,6 +9,7 @@ from contextlib import suppress
 import msgspec
 
 from engine.consensus.clients import submission_in
+from engine.consensus.cluster.epoch_history import find_epoch, keys_and_policy_in
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.quorum import NEW_VIEW_BYTES
 from engine.consensus.committee import Committee, FrameRejected
@@ -21,12 +22,13 @@ from engine.consensus.messages import (
     Prepare,
     PrePrepare,
     ReplicaStatusMessage,
+    open_message,
 )
 from engine.consensus.settings import ConsensusSettings, settings_of
 from engine.consensus.view_change import verify_new_view
 from engine.core.codec import Malformed, encode
 from engine.core.signing import Verifier
-from engine.core.types import AgentId, Digest, EquivocationProven, Submission
+from engine.core.types import AgentId, EquivocationProven, Submission
 
 Contradiction = Callable[[Submission, Submission], str]
 """Application callback that checks two submissions of one author for a contradiction.
@@ -80,7 +82,6 @@ def make_evidence_checker(
 
     Messages from an older epoch count as evidence only if the agent still has the same key.
     """
-    committees: dict[Digest, Committee] = {}
 
     def proves(operation: EquivocationProven, constitutions: Sequence[Genesis]) -> bool:
         evidence = ByzantineEvidence(
@@ -89,16 +90,29 @@ def make_evidence_checker(
         newest = constitutions[-1]
         window = (settings or settings_of(constitutions[0])).window
         key = newest.agent_keys().get(operation.culprit)
-        known = []
-        for constitution in constitutions:
-            if constitution.agent_keys().get(operation.culprit) == key:
-                name = constitution.base[1]
-                if name not in committees:
-                    committees[name] = Committee(constitution, verifier)
-                known.append(committees[name])
+        known = [
+            Committee(it, verifier)
+            for it in epochs_for_evidence(evidence, constitutions)
+            if it.agent_keys().get(operation.culprit) == key
+        ]
         return is_evidence(evidence, known, window, contradiction)
 
     return proves
+
+
+def epochs_for_evidence(evidence: ByzantineEvidence, history: Sequence[Genesis]) -> list[Genesis]:
+    """Return the configurations of the epochs in which the messages of ``evidence`` claim to be signed.
+
+    An inconsistent NEW-VIEW of a pruned epoch cannot be proven. Its check needs the start of the
+    epoch, and would fail for an honest message too.
+    """
+    epochs = set[int]()
+    for frame in (evidence.first, evidence.second):
+        for read in (open_message, submission_in):
+            with suppress(Malformed):
+                epochs.add(read(frame).epoch)
+    find = find_epoch if evidence.kind == BAD_NEW_VIEW else keys_and_policy_in
+    return [found for it in sorted(epochs) if (found := find(history, it)) is not None]
 
 
 def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:

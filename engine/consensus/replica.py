@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 
 from engine.consensus.catch_up import CatchUp
 from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_history import RECENT_EPOCHS
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected, OtherEpoch
 from engine.consensus.effects import (
@@ -95,7 +96,7 @@ class Replica:
         epochs = resume.epochs or Epochs(committee, settings, resume.head)
         self._application = application
         self._handovers: dict[int, StableCheckpoint] = {}
-        """The final checkpoint of each earlier epoch for which this replica has the proof."""
+        """The final checkpoint of each recent epoch for which this replica has the proof."""
         began = [record for record in resume.records if isinstance(record, EpochStartProof)]
         voting = vote_log_committee(epochs, began) or first_committee_with_key(
             signer.public_key, agent, epochs
@@ -308,7 +309,7 @@ class Replica:
     def _begin_epoch(self) -> None:
         """Leave the finished epoch. Start the next one with fresh state, or retire if the key was replaced."""
         old = self._state
-        following = old.epochs.committees[old.committee.epoch + 1]
+        following = old.epochs.committee_after(old.committee.epoch)
         charter, stable = following.genesis, old.checkpoints.stable
         assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
         me = old.committee.ids[old.me]
@@ -336,6 +337,7 @@ class Replica:
         if began is not None and began.proof:
             ended = began.charter.epoch - 1
             self._handovers[ended] = StableCheckpoint(*began.charter.base, began.proof)
+            self._handovers = dict(list(self._handovers.items())[-RECENT_EPOCHS:])
 
     def _halt(self) -> None:
         if not self._state.quarantine.is_violated:

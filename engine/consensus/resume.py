@@ -42,8 +42,7 @@ def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Comm
     if not began:
         return None
     charter = began[-1].charter
-    if charter.epoch < len(epochs.committees):
-        known = epochs.committees[charter.epoch]
+    if known := next((it for it in epochs.committees if it.epoch == charter.epoch), None):
         if known.genesis != charter:
             raise ReplicaDiverged(
                 "the vote log and the ledger have different configurations for epoch "

@@ -44,6 +44,7 @@ from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import EpochStartProof
 from engine.consensus.epoch_proof import next_committee
 from engine.consensus.ledger.epoch_file import (
+    add_epoch_proof,
     read_unverified_epoch_proofs,
     read_verified_epoch_proofs,
     write_epoch_proofs,
@@ -238,7 +239,7 @@ class AgentReplacementManager:
         except FrameRejected:
             return False
         charter = share_with_previous(began.charter, previous)
-        self._began.append(EpochStartProof(charter, began.proof))
+        add_epoch_proof(self._began, EpochStartProof(charter, began.proof))
         return True
 
     # --- Operator requests ------------------------------------------------------------------------

@@ -2,31 +2,48 @@
 
 Each configuration repeats all changes since bootstrap, and workloads may come and go many times a
 day. An epoch that changes only workloads is therefore stored as its difference from the previous one.
+
+From format 5.1 on, such an epoch is pruned when it is old. A history is then ordered by epoch
+number but has gaps, and the two epochs around a gap have the same keys and policy.
 """
 
-from collections.abc import Sequence
-from typing import NamedTuple, TypeVar
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from typing import NamedTuple, TypeVar, cast
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig, amendments_of
+from engine.consensus.cluster.epoch_config import (
+    AmendedEpochStart,
+    EpochConfig,
+    amendments_of,
+    catalogue_of,
+)
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.watched_workloads import WorkloadAmendments
 from engine.core.codec import Malformed
-from engine.core.types import AddedWorkload, Digest, RemovedWorkload, WorkloadLink
+from engine.core.types import AddedWorkload, Digest, HostWorkload, RemovedWorkload, WorkloadLink
 
 __all__ = [
+    "RECENT_EPOCHS",
     "VERIFIED_WORKLOAD_EPOCHS",
     "StoredEpoch",
+    "append_and_prune",
     "differ_only_in_workloads",
     "expand_epoch",
+    "find_epoch",
+    "keys_and_policy_in",
+    "may_skip_to",
     "share_with_previous",
     "shorten_epoch",
 ]
 
 VERIFIED_WORKLOAD_EPOCHS = 32
 """A plan stays valid across this many epochs that change only workloads."""
+RECENT_EPOCHS = 2 * VERIFIED_WORKLOAD_EPOCHS + 1
+"""The newest epochs are never pruned: a certificate may be old, and its plan as much older again."""
 _Workload = TypeVar("_Workload")
+_Item = TypeVar("_Item")
 
 
 class _ChainAndLinks(NamedTuple):
@@ -94,14 +111,70 @@ def share_with_previous(config: EpochConfig, previous: Genesis) -> EpochConfig:
 
 def differ_only_in_workloads(old: Genesis, new: Genesis) -> bool:
     """Check whether two epochs have the same keys, policy, catalogue and admin's fleet."""
+    has_changed = amendments_of(old).workloads != amendments_of(new).workloads
+    return has_changed and _equal_except_workloads(old, new)
+
+
+def _equal_except_workloads(old: Genesis, new: Genesis) -> bool:
     before, after = amendments_of(old), amendments_of(new)
     fields = (it for it in Genesis.__struct_fields__ if it != "epoch")
     return (
-        before.workloads != after.workloads
-        and before.with_workloads(after.workloads) == after
+        before.with_workloads(after.workloads) == after
         and all(getattr(old, it) == getattr(new, it) for it in fields)
         and old.cluster == new.cluster
     )
+
+
+def may_skip_to(old: Genesis, new: Genesis) -> bool:
+    """Check whether a history may omit the epochs between ``old`` and ``new``."""
+    return (
+        isinstance(old, EpochConfig)  # The cluster ID is the digest of the unchanged genesis.
+        and old.epoch < new.epoch
+        and _equal_except_workloads(old, new)
+        and _prunes_epochs(old)
+    )
+
+
+def _prunes_epochs(config: EpochConfig) -> bool:
+    """Check for format 5.1 or later. Snapshots of earlier formats list every epoch."""
+    return catalogue_of(config).allows(HostWorkload)
+
+
+def append_and_prune(
+    history: list[_Item], item: _Item, config_of: Callable[[_Item], Genesis] | None = None
+) -> int | None:
+    """Append an epoch to ``history``, and delete the one that is no longer recent if nothing needs it.
+
+    Return the position of the deleted epoch, if any. Each change of keys or policy keeps the epoch
+    before it and the epoch after it. ``config_of`` is needed unless the items are configurations.
+    """
+    history.append(item)
+    at = len(history) - RECENT_EPOCHS - 1
+    if at < 1:
+        return None
+    around = history[at - 1 : at + 2]
+    before, old, after = map(config_of, around) if config_of else cast("list[Genesis]", around)
+    if not (may_skip_to(before, old) and may_skip_to(old, after)):
+        return None
+    del history[at]
+    return at
+
+
+def find_epoch(history: Sequence[Genesis], epoch: int) -> Genesis | None:
+    """Return the configuration of ``epoch``, or None if it is pruned or unknown."""
+    at = bisect_right(history, epoch, key=lambda it: it.epoch)
+    return history[at - 1] if at and history[at - 1].epoch == epoch else None
+
+
+def keys_and_policy_in(history: Sequence[Genesis], epoch: int) -> Genesis | None:
+    """Return a configuration that verifies the signatures of ``epoch``, or None if that is unknown.
+
+    For a pruned epoch, the workloads and the position in the ledger are those of an earlier one.
+    """
+    if not history[0].epoch <= epoch <= history[-1].epoch:
+        return None
+    found = history[bisect_right(history, epoch, key=lambda it: it.epoch) - 1]
+    return found if found.epoch == epoch else replace(found, epoch=epoch)
 
 
 def _difference(

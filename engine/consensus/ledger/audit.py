@@ -149,7 +149,7 @@ class Auditor:
 
         A service may move, or a permit may end, between an action and its report.
         """
-        constitutions = self._council.constitutions[epoch:]
+        constitutions = self._constitutions[epoch : self._council.genesis.epoch + 1]
         return [amendments_of(it).fleet_in(self._manifest) for it in constitutions]
 
     def _check_offline_action(self, number: int, report: ActedWhilePartitioned, node: str) -> None:

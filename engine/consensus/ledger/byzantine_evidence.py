@@ -30,7 +30,7 @@ def is_valid_evidence(
     Evidence against a key stays valid after that key has been replaced.
     """
     by_key: dict[bytes | None, list[Committee]] = {}
-    for it in constitutions:
+    for it in kinds.epochs_for_evidence(evidence, constitutions):
         by_key.setdefault(it.agent_keys().get(evidence.culprit), []).append(Committee(it, verifier))
     window = settings_of(constitutions[0]).window
     return any(

@@ -12,10 +12,10 @@ import msgspec
 
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.epoch_history import (
-    VERIFIED_WORKLOAD_EPOCHS,
     StoredEpoch,
-    differ_only_in_workloads,
+    append_and_prune,
     expand_epoch,
+    may_skip_to,
     shorten_epoch,
 )
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -74,18 +74,36 @@ def append_epoch_proofs(path: Path, data: bytes) -> None:
         raise Malformed(f"invalid epoch configurations: {error}") from None
     if not new:
         return
-    count = new[0].charter.epoch - 1
-    known = read_unverified_epoch_proofs(path)[:count] if count else ()
-    if len(known) != count:
-        raise Malformed(f"{path}: the epochs before epoch {count + 1} are missing")
-    write_epoch_proofs(path, (*known, *new))
+    first = new[0].charter
+    stored = read_unverified_epoch_proofs(path) if first.epoch > 1 else ()
+    known = [it for it in stored if it.charter.epoch < first.epoch]
+    is_next = first.epoch == 1 + (known[-1].charter.epoch if known else 0)
+    if not (is_next or (known and may_skip_to(known[-1].charter, first))):
+        raise Malformed(f"{path}: the epochs before epoch {first.epoch} are missing")
+    for it in new:
+        add_epoch_proof(known, it)
+    write_epoch_proofs(path, known)
+
+
+def add_epoch_proof(proofs: list[EpochStartProof], proof: EpochStartProof) -> None:
+    """Append the proof of a later epoch, and prune an old one that is no longer needed."""
+    append_and_prune(proofs, proof, lambda it: it.charter)
+
+
+def newest_stored_epoch(path: Path) -> int:
+    """Return the number of the file's last epoch, unverified, or 0 if it has none.
+
+    Raises:
+        Malformed: The file is invalid.
+    """
+    return max((it.charter.epoch for it in read_unverified_epoch_proofs(path)), default=0)
 
 
 def _decode(data: bytes) -> tuple[EpochStartProof, ...]:
     found: list[EpochStartProof] = []
     for it in _json.decode(data):
         charter = expand_epoch(it.charter, found[-1].charter if found else None)
-        found.append(EpochStartProof(charter, it.proof))
+        add_epoch_proof(found, EpochStartProof(charter, it.proof))
     return tuple(found)
 
 
@@ -111,6 +129,8 @@ def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
 def read_epoch_configs(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Genesis]:
     """Return the genesis followed by the verified epoch configurations in the file.
 
+    Old epochs may be pruned, so look one up with ``find_epoch`` or ``keys_and_policy_in``.
+
     Raises:
         Malformed: The file or one of its proofs is invalid.
     """
@@ -125,19 +145,12 @@ def read_verified_epoch_proofs(
 ) -> Sequence[EpochStartProof]:
     """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
-    Of successive epochs that change only workloads, only the newest are verified: a certificate may be
-    ``VERIFIED_WORKLOAD_EPOCHS`` old, and its plan as much older again.
-    The others have the keys and the policy of a verified epoch and authorize no new action.
-
     Raises:
         Malformed: The file or one of its proofs is invalid.
     """
     found = list(read_unverified_epoch_proofs(path))
     for at, began in enumerate(found):
         previous = found[at - 1].charter if at else genesis
-        is_old = began.charter.epoch == at + 1 < len(found) - 2 * VERIFIED_WORKLOAD_EPOCHS
-        if is_old and differ_only_in_workloads(previous, began.charter):
-            continue
         try:
             next_committee(began, Committee(previous, verifier))
         except FrameRejected as error:

@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.clients import submission_in
+from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.ledger.compressed import MAX_STATE_BYTES, decompress_bounded
 from engine.core.codec import Malformed, digest_of
@@ -74,17 +75,18 @@ def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -
     state = decompress_bounded(snapshot.state, MAX_STATE_BYTES)
     due = StateDigestReported(snapshot.number, digest_of_state(state))
     voices: dict[int, set[AgentId]] = {}
+    configs = [it.genesis for it in committees]
     for frame in snapshot.sums:
         submission = submission_in(frame)
-        if not 0 <= submission.epoch < len(committees):
+        if (config := keys_and_policy_in(configs, submission.epoch)) is None:
             raise Malformed(f"the keys of epoch {submission.epoch} are unknown")
-        committee = committees[submission.epoch]
+        committee = committees[0].amended(config)
         try:
             committee.open_submission(frame)
         except FrameRejected as error:
             raise Malformed(str(error)) from None
         if due in submission.operations and submission.author in committee.genesis.agent_keys():
             voices.setdefault(submission.epoch, set()).add(AgentId(submission.author))
-    if not any(len(them) >= committees[epoch].quorum for epoch, them in voices.items()):
+    if not any(len(them) >= committees[0].quorum for them in voices.values()):
         raise Malformed("the snapshot is not signed by a quorum")
     return state

@@ -61,7 +61,7 @@ class LedgerVerifier:
         self._cluster = genesis.cluster
         self._verifier = verifier
         self._clients = ClientTable()
-        self.epochs = Epochs(Committee(genesis, verifier))
+        self.epochs = Epochs(Committee(genesis, verifier), keeps_all=True)
         """The epochs so far, which determine the valid keys."""
 
     def take(self, entry: LedgerEntry) -> Sequence[Submission]:

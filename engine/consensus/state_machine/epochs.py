@@ -19,7 +19,7 @@ from engine.consensus.cluster.epoch_changes import (
     effective_policy_of,
 )
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.epoch_history import differ_only_in_workloads
+from engine.consensus.cluster.epoch_history import append_and_prune, differ_only_in_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
@@ -112,7 +112,7 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
     is_discovery = bool(before.fleet.host_watch) and differ_only_in_workloads(
         docket.genesis, charter
     )
-    docket.constitutions.append(charter)
+    append_and_prune(docket.constitutions, charter)
     docket.changes = docket.changes.following(charter)
     # The evidence was against the old key. The new key has not signed anything yet.
     docket.convicted -= set(successors)
@@ -173,6 +173,10 @@ def was_closed_by_removal(state: MachineState, incident: IncidentLifecycleState)
     """Check whether an incident ended because its service left the fleet."""
     epochs = state.constitutions
     at = bisect_left(epochs, incident.closed_at, key=lambda it: getattr(it, "after", 0))
+    if 0 < at < len(epochs) and epochs[at].epoch > epochs[at - 1].epoch + 1:
+        # Its epoch is pruned. Any other incident with this status has the agents' recovery reports.
+        has_recovered = len(incident.attempt.recovered) >= state.genesis.quorum - state.genesis.f
+        return incident.status is IncidentStatus.UNAIDED and not has_recovered
     if not 0 < at < len(epochs) or getattr(epochs[at], "after", 0) != incident.closed_at:
         return False
     old, new = (amendments_of(it).fleet_in(state.founding.fleet) for it in epochs[at - 1 : at + 1])

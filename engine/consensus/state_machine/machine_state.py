@@ -106,7 +106,7 @@ class MachineState:
         self.cluster = genesis.cluster
         """The cluster ID, which is the same in all epochs."""
         self.constitutions: list[Genesis] = [genesis]
-        """The genesis and all later epoch configurations, in order."""
+        """The genesis and the later epoch configurations that are not pruned, in order."""
         self.changes = EpochChanges(genesis, verifier, period or cluster_checkpoint_period(genesis))
         self.founding = initial_effective_policy(genesis, rules, manifest)
         self.law = self.founding

@@ -60,7 +60,7 @@ def restore_state(
 ) -> None:
     """Load an exported state into a fresh state machine.
 
-    The configurations of all epochs after the first must be passed too, in order.
+    The configurations of the kept epochs after the first must be passed too, in order.
 
     Raises:
         Malformed: The state is from a release with different fields. Nothing was changed.

@@ -25,7 +25,10 @@ from engine.consensus.cluster.effective_policy import EffectivePolicy, initial_e
 from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of, effective_policy_of
 from engine.consensus.cluster.epoch_history import (
     VERIFIED_WORKLOAD_EPOCHS,
+    append_and_prune,
     differ_only_in_workloads,
+    find_epoch,
+    keys_and_policy_in,
     share_with_previous,
 )
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -181,7 +184,7 @@ class Actuator:
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The cluster configurations that this actuator has verified, one per epoch, oldest first."""
+        """The cluster configurations that this actuator has verified and not pruned, oldest first."""
         return self._constitutions
 
     @property
@@ -191,11 +194,12 @@ class Actuator:
 
     def _policy_in(self, epoch: int) -> EffectivePolicy:
         """Return the effective policy of a verified epoch, or the current one for any other number."""
-        if not 0 <= epoch < len(self._constitutions) - 1:
+        config = keys_and_policy_in(self._constitutions, epoch)
+        if config is None or config is self._genesis:
             return self._law
         if epoch == 0:
             return self._initial_policy
-        return effective_policy_of(self._constitutions[epoch], self._initial_policy)
+        return effective_policy_of(config, self._initial_policy)
 
     def is_busy(self) -> bool:
         """Check whether an action is running."""
@@ -226,7 +230,7 @@ class Actuator:
 
         A quorum of the previous epoch's agents has signed that configuration.
         """
-        assert charter.epoch == len(self._constitutions), "epochs begin in order"
+        assert charter.epoch > self._genesis.epoch, "epochs begin in order"
         log.warning("epoch_begins", epoch=charter.epoch)
         if isinstance(charter, EpochConfig):
             charter = share_with_previous(charter, self._genesis)
@@ -238,7 +242,8 @@ class Actuator:
     def resume(self, charters: Sequence[Genesis]) -> None:
         """Continue after the given epochs, which were verified before the executors were opened."""
         if charters:
-            self._constitutions += charters
+            for it in charters:
+                append_and_prune(self._constitutions, it)
             self._law = effective_policy_of(self._genesis, self._initial_policy)
 
     async def settle(self) -> None:
@@ -334,16 +339,25 @@ class Actuator:
         """Return why a request is not authorized. The discovery of other services voids no plan."""
         law, epochs = self._law_for(order), self._constitutions
         plan, epoch = order.certificate.plan, order.certificate.body.epoch
-        fleet = law.fleet
-        if fleet.host_watch and 0 <= epoch < len(epochs):
-            if not order.undo_orders and epoch in self._equivalent_epochs(len(epochs) - 1, order):
-                epochs = epochs[: epoch + 1]
+        fleet, newest = law.fleet, self._genesis.epoch
+        if order.undo_orders and self._may_have_pruned_fleet(epoch):
+            return authorization_objection(order, epochs, None, self._verifier, law.catalogue)
+        if fleet.host_watch and 0 <= epoch <= newest:
+            if not order.undo_orders and epoch in self._equivalent_epochs(newest, order):
+                epochs = [it for it in epochs if it.epoch <= epoch]
             # The plan's blast radius follows the calls that were known when it was proposed.
             fleets = (self._policy_in(it).fleet for it in self._equivalent_epochs(epoch, order))
             fleet = next(
                 (it for it in fleets if not plan_rejection_reason(plan, it, law.catalogue)), fleet
             )
         return authorization_objection(order, epochs, fleet, self._verifier, law.catalogue)
+
+    def _may_have_pruned_fleet(self, epoch: int) -> bool:
+        """Check whether a plan that was certified in ``epoch`` may have been proposed in a pruned one."""
+        earlier = range(max(0, epoch - VERIFIED_WORKLOAD_EPOCHS), epoch + 1)
+        return epoch <= self._genesis.epoch and any(
+            find_epoch(self._constitutions, it) is None for it in earlier
+        )
 
     def _equivalent_epochs(self, newest: int, order: ActionRequest) -> Generator[int]:
         """Yield ``newest``, then earlier epochs that differ only in workloads other than the plan's."""
@@ -354,8 +368,10 @@ class Actuator:
 
         yield newest
         for epoch in reversed(range(max(0, newest - VERIFIED_WORKLOAD_EPOCHS), newest)):
-            pair = self._constitutions[epoch : epoch + 2]
-            if not differ_only_in_workloads(*pair) or targets(epoch) != targets(newest):
+            old, new = (find_epoch(self._constitutions, it) for it in (epoch, epoch + 1))
+            if old is None or new is None or not differ_only_in_workloads(old, new):
+                return
+            if targets(epoch) != targets(newest):
                 return
             yield epoch
 
@@ -669,7 +685,8 @@ class Actuator:
         return min(max(submission.epoch, 0), self._genesis.epoch)
 
     def _require_operator(self, signed: Signed, submission: Submission, epoch: int) -> None:
-        constitution, operator = self._constitutions[epoch], submission.author
+        constitution, operator = keys_and_policy_in(self._constitutions, epoch), submission.author
+        assert constitution is not None, "callers pass a known epoch"
         key, amendments = constitution.operators.get(operator), amendments_of(constitution)
         is_freeze = [type(it) for it in submission.operations] == [AutomationFrozen]
         if is_freeze and operator in amendments.devices:  # A device can never unfreeze.

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from engine.consensus.cluster.certificate import approval_digest, plan_digest
 from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.state_machine.authority import may_sign
 from engine.core.codec import Malformed, decode
@@ -31,11 +32,12 @@ def verified_submission(
     except Malformed:
         return None
     key = epochs[-1].author_keys().get(submission.author)
+    then = keys_and_policy_in(epochs, submission.epoch)
     is_valid = (
         key is not None
         and submission.cluster == epochs[-1].cluster
-        and 0 <= submission.epoch < len(epochs)
-        and epochs[submission.epoch].author_keys().get(submission.author) == key
+        and then is not None
+        and then.author_keys().get(submission.author) == key
         and verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature)
     )
     return submission if is_valid else None

@@ -12,6 +12,7 @@ import msgspec
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
+from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
@@ -92,7 +93,7 @@ def undone_steps(certificate: Certificate) -> list[ActionKey]:
 def authorization_objection(
     order: ActionRequest,
     constitutions: Sequence[Genesis],
-    manifest: Manifest,
+    manifest: Manifest | None,
     verifier: Verifier,
     catalogue: Catalogue = NEWEST,
 ) -> str:
@@ -101,14 +102,16 @@ def authorization_objection(
     The request is checked against the configurations of all epochs that the actuator has verified.
     Only the newest epoch can authorize new actions, but actions of older epochs can still be
     undone. ``manifest`` and ``catalogue`` belong to the epoch that the request names.
+    For an undo, ``manifest`` is None if that epoch is pruned. The plan was checked before it ran, and
+    ``execution_objection`` rejects the undo of a plan that did not run.
     """
     newest, epoch = constitutions[-1], order.certificate.body.epoch
-    older = 0 <= epoch < newest.epoch and bool(order.undo_orders)
-    genesis = constitutions[epoch] if older else newest
+    genesis = (keys_and_policy_in(constitutions, epoch) if order.undo_orders else None) or newest
     reason = certificate_rejection_reason(order.certificate, genesis, verifier)
     if reason:
         return f"the certificate {reason}"
-    reason = action_catalogue.plan_rejection_reason(order.certificate.plan, manifest, catalogue)
+    if manifest is not None:
+        reason = action_catalogue.plan_rejection_reason(order.certificate.plan, manifest, catalogue)
     if reason:
         return f"the plan {reason}"
     if order.undo_orders:

@@ -145,7 +145,8 @@ class Enrolment:
         )
         if not paths.charters.exists() or paths.charters.stat().st_size <= MAX_EPOCHS_BYTES:
             return msgspec.structs.replace(welcome, charters=_read_config_file(paths.charters))
-        missing = read_unverified_epoch_proofs(paths.charters)[max(0, request.known) :]
+        proofs = read_unverified_epoch_proofs(paths.charters)
+        missing = [it for it in proofs if it.charter.epoch > request.known]
         part = encode_epoch_proofs(missing, MAX_EPOCHS_BYTES)
         return msgspec.structs.replace(welcome, next_charters=part.decode())
 

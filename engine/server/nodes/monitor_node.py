@@ -12,7 +12,11 @@ from engine.consensus.bus.nats import NatsBus, connect_to_bus
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import wait_for_genesis
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
+from engine.consensus.ledger.epoch_file import (
+    newest_stored_epoch,
+    read_epoch_configs,
+    read_unverified_epoch_proofs,
+)
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
@@ -192,7 +196,7 @@ class _MonitorSwarmLink:
 
     async def _renew(self) -> None:
         """Fetch any new cluster configurations and the current message bus address from the engine."""
-        known = len(read_unverified_epoch_proofs(self._papers.paths.charters))
+        known = newest_stored_epoch(self._papers.paths.charters)
         try:
             welcome = await self._papers.ask(
                 NodeInventory(), self._clock.unix_ms(), known_epoch=known, outside=True

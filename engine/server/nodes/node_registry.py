@@ -54,7 +54,9 @@ class NodeRegistry:
 
     def follow(self, constitutions: Sequence[Genesis]) -> None:
         """Update the known nodes from the cluster configurations, and forget nodes that were removed."""
-        for constitution in constitutions[self._epochs :]:
+        if constitutions[-1].epoch < self._epochs:
+            return
+        for constitution in (it for it in constitutions if it.epoch >= self._epochs):
             amendments = amendments_of(constitution)
             self._fleet = amendments.fleet_in(self._founding)
             self._duplicates.follow(self._fleet)
@@ -66,7 +68,7 @@ class NodeRegistry:
                     known.pop(gone, None)
                 self._bindings.pop(gone, None)
                 self._agreed_ms.pop(gone, None)
-        self._epochs = len(constitutions)
+        self._epochs = constitutions[-1].epoch + 1
 
     # --- Input ------------------------------------------------------------------------------------
 

@@ -16,7 +16,11 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
+from engine.consensus.ledger.epoch_file import (
+    newest_stored_epoch,
+    read_epoch_configs,
+    read_unverified_epoch_proofs,
+)
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -145,9 +149,9 @@ async def _fetch_config(
         Malformed: The engine's response cannot be used.
     """
     hosted = hosting.hosted
-    # Count the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
+    # Use the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
     # and a restart without the engine depend on the file.
-    epoch = len(read_unverified_epoch_proofs(papers.paths.charters))
+    epoch = newest_stored_epoch(papers.paths.charters)
     welcome = await papers.ask(
         *(NodeInventory(), SystemClock().unix_ms()),
         known_epoch=epoch,

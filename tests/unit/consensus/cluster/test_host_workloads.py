@@ -1,29 +1,24 @@
 """What a change among the host's services does to plans, incidents and the stored epochs."""
 
-from unittest.mock import Mock
-
 import pytest
 from msgspec.structs import replace
 
+from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_changes import EpochChanges
-from engine.consensus.cluster.epoch_history import VERIFIED_WORKLOAD_EPOCHS
+from engine.consensus.cluster.epoch_history import RECENT_EPOCHS, find_epoch
 from engine.consensus.cluster.fleet_manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Rules, automation_for
-from engine.consensus.committee import Committee
-from engine.consensus.effects import EpochStartProof
-from engine.consensus.ledger.epoch_file import read_epoch_configs, write_epoch_proofs
-from engine.consensus.messages import Checkpoint
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.epochs import was_closed_by_removal
-from engine.core.codec import Malformed
 from engine.core.types import (
     AddedWorkload,
     HostWorkload,
     LearnedCall,
     Policy,
     RemovedWorkload,
+    UndoRequested,
     WorkloadsChanged,
 )
 from engine.remediation.actuator.actuator import Actuator
@@ -35,7 +30,6 @@ from tests.cluster_harness import (
     VERIFIER,
     ClusterHarness,
     restart,
-    signer_of,
 )
 from tests.unit.consensus.cluster.test_watched_workloads import BOUND, WATCH, cluster_with
 from tests.unit.remediation.actuator.fake_orchestrator import certify
@@ -71,14 +65,27 @@ def end_epoch(harness):
     harness.begin_epoch()
 
 
-def objection(harness, certificate):
+def churn(harness):
+    for number in range(RECENT_EPOCHS):
+        discover(harness, f"preview-{number}")
+        remove(harness, f"preview-{number}")
+
+
+def restart_in(fleet):
+    it = restart()
+    return plan(it.actions, it.hypothesis, fleet, it.not_after_ms)
+
+
+def objection(harness, certificate, *undo_orders):
     first, *later = harness.council.constitutions
     actuator = Actuator(
         first, harness.council.founding.rules, MANIFEST, VERIFIER, None, None, None, None
     )
     actuator.resume(later)
     proof = harness.council.signed_approvals.get(certificate.body.approval, b"")
-    return actuator._authorization_objection(ActionRequest(certificate, approval=proof))
+    return actuator._authorization_objection(
+        ActionRequest(certificate, undo_orders, approval=proof)
+    )
 
 
 def test_a_pending_plan_survives_a_new_caller_of_its_target():
@@ -130,26 +137,32 @@ def test_format_5_0_accepts_nothing_about_the_host():
     assert "admin upgrade" in changes.order(1, ACTUATOR, 0, new_caller())
 
 
-def test_a_start_verifies_few_of_a_thousand_changes_but_every_change_of_keys(tmp_path):
-    harness, path, verifier = cluster_with(FLEET), tmp_path / "epochs", Mock(wraps=VERIFIER)
-    for number in range(500):
-        discover(harness, f"preview-{number}")
-        remove(harness, f"preview-{number}")
-    epochs, proofs = harness.council.constitutions, []
-    sign = Committee(epochs[0], VERIFIER).sign
-    signers = [signer_of(it) for it in AGENTS[:4]]
-    for it in epochs[1:]:
-        votes = (
-            sign(key, Checkpoint(it.cluster, it.epoch - 1, at, *it.base))
-            for at, key in enumerate(signers)
-        )
-        proofs.append(EpochStartProof(it, tuple(votes)))
-    write_epoch_proofs(path, proofs)
+def test_the_reason_outlasts_the_epoch_of_the_removal():
+    harness = cluster_with(FLEET)
+    harness.key = "shop/payments#1"
+    harness.open()
+    remove(harness, "payments")
+    removal = harness.genesis
 
-    assert read_epoch_configs(path, epochs[0], verifier) == epochs
-    assert verifier.verify.call_count == 4 * (2 * VERIFIED_WORKLOAD_EPOCHS + 2)
-    assert path.stat().st_size < 1_300 * len(proofs)
-    proofs[5] = EpochStartProof(replace(epochs[6], actuator=bytes(32)), proofs[5].proof)
-    write_epoch_proofs(path, proofs)
-    with pytest.raises(Malformed, match="epoch 6"):
-        read_epoch_configs(path, epochs[0], VERIFIER)
+    churn(harness)
+
+    assert removal not in harness.council.constitutions
+    assert was_closed_by_removal(harness.council, harness.incident)
+    harness.attempt.recovered.update(AGENTS)
+    assert not was_closed_by_removal(harness.council, harness.incident)
+
+
+def test_a_certificate_of_a_pruned_epoch_can_be_undone_but_not_run():
+    harness = cluster_with(FLEET)
+    discover(harness)
+    certificate = certify(harness, restart_in(harness.council.manifest))
+    remove(harness, "crm")
+    churn(harness)
+    body = certificate.body
+    _, undo = harness.sign(OPERATOR, UndoRequested(harness.command(), body.incident, 1, body.plan))
+    forged = replace(certificate, body=replace(body, epoch=body.epoch + 1))
+
+    assert find_epoch(harness.council.constitutions, body.epoch) is None
+    assert objection(harness, certificate, undo) == ""
+    assert "epoch" in objection(harness, certificate)
+    assert "the certificate" in objection(harness, forged, undo)
