@@ -1,7 +1,8 @@
 """Comparison of the fleet with the services that exist on the host. No I/O."""
 
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -26,21 +27,32 @@ from engine.core.types import (
     WorkloadsChanged,
 )
 from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of, service_kind
+from engine.remediation.orchestrators.docker.binding import Docker
+from engine.remediation.orchestrators.process.binding import UnmanagedProcess
 from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
-from engine.topology.model import Connection, Provenance
+from engine.topology.model import Connection, Omission, Provenance
+from engine.topology.references import References
 
 JOIN_AFTER_S = 20.0
 AD_HOC_JOIN_AFTER_S = 600.0
-"""How long something must run that may be a one-off task, such as a process without a manager."""
+"""How long something must run that may be a one-off task, such as a server in somebody's terminal."""
 UNDEFINED_FOR_S = 6.0
-"""How long a unit or program must be undefined. Unlike a container, a deployment does not delete it."""
+"""How long a unit, program or process must be gone. A container gets longer, as a deployment deletes it."""
 CALLS_AFTER_S = 60.0
 """How long a new call waits for others."""
 BURST_EPOCHS = 30
-EPOCH_INTERVAL_S = 900.0
-"""Each change of the fleet is kept for good. After a burst, changes are batched at this interval."""
+EPOCH_INTERVAL_S = 20.0
+"""Each change of the fleet pauses collection. After a burst, changes are batched at this interval."""
+FULL_RETRY_S = 900.0
 PORT_RESERVE_EPOCHS = 10
 """Moved ports may exceed the burst, because a stale health check would page."""
+FREE_RETURNS_PER_DAY = 3
+FREE_MOVES_PER_HOUR = 6
+FLAP_WAIT_S, MAX_FLAP_WAIT_S = 120.0, 1_800.0
+"""A service that returns or moves more often must stay for this long first, doubled each time."""
+MAX_REMEMBERED_CHANGES = 1_024
+_Difference = str | RemovedWorkload | LearnedCall | MovedPort
+"""A string is a new workload."""
 
 
 class HostScan(NamedTuple):
@@ -48,11 +60,29 @@ class HostScan(NamedTuple):
 
     found: Mapping[str, DiscoveredService] = {}
     gone: frozenset[str] = frozenset()
-    """The monitored workloads that are proven not to be defined any more."""
+    """The monitored workloads that are proven not to be defined any more, or whose process has ended."""
     ad_hoc: frozenset[str] = frozenset()
+    """The new workloads that run in somebody's session."""
     moved: tuple[MovedPort, ...] = ()
     last_ports: Mapping[str, Sequence[int]] = {}
     """The ports that each monitored workload had when it last ran."""
+
+
+class _FlapDamper:
+    """Makes the changes of one workload wait longer, the more often it has changed recently."""
+
+    def __init__(self, free_changes: int, window_s: float) -> None:
+        self._free_changes, self._window_s = free_changes, window_s
+        self._changes: deque[tuple[float, str]] = deque(maxlen=MAX_REMEMBERED_CHANGES)
+
+    def record(self, workloads: Iterable[str], now_s: float) -> None:
+        self._changes.extend((now_s, it) for it in workloads)
+
+    def wait_s(self, workload: str, now_s: float) -> float:
+        """Return how long the workload's next change must last."""
+        count = sum(it == workload and now_s - at_s < self._window_s for at_s, it in self._changes)
+        excess = count - self._free_changes
+        return 0.0 if excess < 0 else min(FLAP_WAIT_S * 2.0 ** min(excess, 8), MAX_FLAP_WAIT_S)
 
 
 class HostDifferences:
@@ -61,8 +91,16 @@ class HostDifferences:
     def __init__(self) -> None:
         self.left_out: tuple[str, ...] = ()
         """The workloads that are not monitored because the fleet is full."""
-        self._due_s: dict[str | RemovedWorkload | LearnedCall, float] = {}
+        self.postponed: tuple[Omission, ...] = ()
+        """The new services that must run for longer than usual before they join."""
+        self._since_s: dict[_Difference, float] = {}
+        self._due_s: dict[_Difference, float] = {}
         self._spent_until_s = float("-inf")
+        self._ports: dict[str, tuple[int, ...] | None] = {}
+        """The moved port of each workload in the previous fleet."""
+        self._ad_hoc: list[DiscoveredService] = []
+        self._returns = _FlapDamper(FREE_RETURNS_PER_DAY + 1, 86_400.0)
+        self._moves = _FlapDamper(FREE_MOVES_PER_HOUR, 3_600.0)
 
     @property
     def next_due_s(self) -> float:
@@ -73,6 +111,17 @@ class HostDifferences:
     def _allowed_from_s(self, burst: int) -> float:
         return self._spent_until_s - (burst - 1) * EPOCH_INTERVAL_S
 
+    def depend_on(self, references: References | None) -> object:
+        """Return the part of ``references`` whose change can make a waiting difference due."""
+        if references is None:
+            return None
+        missing = {it.service for it in self._since_s if isinstance(it, RemovedWorkload)}
+        return (
+            {it for it in references.configured if it[1] in missing},
+            {it for it in references.observed if it[1] in missing},
+            [it.name for it in self._ad_hoc if _is_called(it, references)],
+        )
+
     def due(
         self,
         settings: EngineSettings,
@@ -80,39 +129,67 @@ class HostDifferences:
         scan: HostScan,
         calls: Sequence[LearnedCall],
         now_s: float,
+        references: References | None = None,
     ) -> list[WorkloadsChanged]:
         """Return the reports to submit now, given a scan that has just ended."""
+        self._record_changes(fleet, now_s)
         new = [it for it in additions(settings, fleet, scan.found) if self._has_run(it, scan)]
+        self._ad_hoc = [scan.found[it.workload] for it in new if it.workload in scan.ad_hoc]
         leaving = dict(_removals(settings, fleet, scan))
-        waits: list[tuple[str | RemovedWorkload | LearnedCall, float]] = [
-            *(
-                (it.workload, AD_HOC_JOIN_AFTER_S if it.workload in scan.ad_hoc else JOIN_AFTER_S)
-                for it in new
-            ),
-            *leaving.items(),
-            *((it, CALLS_AFTER_S) for it in calls),
-        ]
-        self._due_s = {it: self._due_s.get(it, now_s + wait_s) for it, wait_s in waits}
+        renamed = {
+            it.workload: old
+            for it in new
+            for old in reversed(leaving)
+            if _has_port_of(it, old, fleet, scan)
+        }
+        # A service that the user has excluded does not wait, and is not missing.
+        unexplained = [it for it, s in leaving.items() if s and it not in renamed.values()]
+        needed = _needed(settings, fleet, unexplained, references)
+        damped_s = {it.workload: self._returns.wait_s(it.workload, now_s) for it in new}
+        waits_s: dict[_Difference, float] = {
+            **{key: max(it, _join_wait_s(key, scan, references)) for key, it in damped_s.items()},
+            **{it: float("inf") if it.service in needed else s for it, s in leaving.items()},
+            **{it: self._moves.wait_s(_workload_of(it, fleet), now_s) for it in scan.moved},
+            **dict.fromkeys(calls, CALLS_AFTER_S),
+        }
+        self.postponed = tuple(
+            _postponement(it.service, waits_s[it.workload], is_flapping=bool(damped_s[it.workload]))
+            for it in new
+            if waits_s[it.workload] > JOIN_AFTER_S
+        )
+        self._since_s = {it: self._since_s.get(it, now_s) for it in waits_s}
+        self._due_s = {it: self._since_s[it] + wait_s for it, wait_s in waits_s.items()}
+        # Both halves of a rename go into one epoch, so that there is one notice.
+        self._due_s |= {key: self._due_s[old] for key, old in renamed.items() if not damped_s[key]}
         ripe = {it for it, due_s in self._due_s.items() if due_s <= now_s}
-        burst = BURST_EPOCHS + (PORT_RESERVE_EPOCHS if scan.moved else 0)
-        if not (ripe or scan.moved) or now_s < self._allowed_from_s(burst):
+        moved = [it for it in scan.moved if it in ripe]
+        burst = BURST_EPOCHS + (PORT_RESERVE_EPOCHS if moved else 0)
+        if not ripe or now_s < self._allowed_from_s(burst):
             return []
         gone, added = [it for it in leaving if it in ripe], list[AddedWorkload]()
         for it in new:
-            # Both halves of a rename go into one epoch, so that there is one notice.
-            old = next((one for one in leaving if _has_port_of(it, one, fleet, scan)), None)
-            if old is not None and it.found is not None:
-                if old in gone:
-                    added.append(replace(it, found=replace(it.found, replaces=old.service)))
-                self._due_s[it.workload] = self._due_s[old]
-            elif it.workload in ripe or _is_defined(binding_of(scan.found[it.workload].resource)):
+            old = renamed.get(it.workload)
+            may_join_early = old is None and not damped_s[it.workload]
+            if it.workload in ripe and old is not None and it.found is not None:
+                added.append(replace(it, found=replace(it.found, replaces=old.service)))
+            elif it.workload in ripe or (
+                may_join_early and _is_defined(binding_of(scan.found[it.workload].resource))
+            ):
                 added.append(it)
-        reports, self.left_out = reports_for(fleet, added, gone, (*scan.moved, *calls))
+        reports, self.left_out = reports_for(fleet, added, gone, (*moved, *calls))
         if reports:
             self._spent_until_s = max(self._spent_until_s, now_s) + EPOCH_INTERVAL_S
         else:  # The fleet is full, or would be empty.
-            self._due_s |= {it: now_s + EPOCH_INTERVAL_S for it in ripe if not isinstance(it, str)}
+            self._due_s |= {it: now_s + FULL_RETRY_S for it in ripe if not isinstance(it, str)}
         return reports
+
+    def _record_changes(self, fleet: Manifest, now_s: float) -> None:
+        """Count the removals and moves that have taken effect. A report may be submitted twice."""
+        before = self._ports
+        self._ports = {it.workload: it.moved_port for it in fleet.service if it.is_on_host}
+        self._returns.record(before.keys() - self._ports.keys(), now_s)
+        moved = (key for key, it in self._ports.items() if before.get(key, it) != it)
+        self._moves.record(moved, now_s)
 
     def _has_run(self, new: AddedWorkload, scan: HostScan) -> bool:
         """Check whether a service runs or has crashed since it ran. One that never ran stays out."""
@@ -121,12 +198,52 @@ class HostDifferences:
             service.pid and service.state.endswith("errored")
         ):
             return True
-        has_crashed = new.workload in self._due_s and service.state != "stopped"
+        has_crashed = new.workload in self._since_s and service.state != "stopped"
         return has_crashed and _is_defined(binding_of(service.resource))
 
 
 def _is_defined(binding: Binding | None) -> bool:
     return isinstance(binding, Systemd | Supervisord)
+
+
+def _join_wait_s(workload: str, scan: HostScan, references: References | None) -> float:
+    is_ad_hoc = workload in scan.ad_hoc and not _is_called(scan.found[workload], references)
+    return AD_HOC_JOIN_AFTER_S if is_ad_hoc else JOIN_AFTER_S
+
+
+def _postponement(service: str, wait_s: float, *, is_flapping: bool) -> Omission:
+    why = "It has come and gone repeatedly" if is_flapping else "It runs in an interactive session"
+    return Omission(service, f"{why}, so it joins when it has run for {wait_s / 60:g} minutes.")
+
+
+def _is_called(service: DiscoveredService, references: References | None) -> bool:
+    """Check whether a service uses the port or socket. A remote namesake only shortens a wait."""
+    return any(
+        it.path == service.resource.get("socket") if it.path else it.port in service.ports
+        for it in (references.unmonitored if references else ())
+    )
+
+
+def _workload_of(moved: MovedPort, fleet: Manifest) -> str:
+    return spec.workload if (spec := fleet.spec(moved.service)) else ""
+
+
+def _needed(
+    settings: EngineSettings,
+    fleet: Manifest,
+    missing: Sequence[RemovedWorkload],
+    references: References | None,
+) -> set[str]:
+    """Return the missing services whose absence is an outage. Without a map, that is every process."""
+    resources = with_discovered_workloads(settings, fleet).resources
+    bindings = {str(it.service): resources.get(it.service) for it in missing}
+    if references is None:
+        return {name for name, it in bindings.items() if isinstance(it, UnmanagedProcess)}
+    # A crash or a failed deployment is enough to make a process or a plain container vanish.
+    deleted = [
+        name for name, it in bindings.items() if not isinstance(it, UnmanagedProcess | Docker)
+    ]
+    return references.needed(bindings, deleted=deleted)
 
 
 def _has_port_of(new: AddedWorkload, old: RemovedWorkload, fleet: Manifest, scan: HostScan) -> bool:
@@ -148,6 +265,9 @@ def _removals(
         is_discovered = spec.found is not None and spec.name not in settings.resources
         if is_discovered and (binding is None or config.leaves_out(binding, spec.name, shown)):
             yield removal, 0.0
+        elif spec.workload in scan.gone and isinstance(binding, UnmanagedProcess):
+            if is_discovered:  # The user expects a listed process to run.
+                yield removal, UNDEFINED_FOR_S
         elif spec.workload in scan.gone:
             yield removal, UNDEFINED_FOR_S if _is_defined(binding) else REMOVE_AFTER_S
 

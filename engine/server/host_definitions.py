@@ -42,8 +42,8 @@ class Definition(msgspec.Struct, frozen=True, omit_defaults=True):
 
     is_transient: bool = False
     """Whether it vanishes when it ends, so that a crash looks like a removal."""
-    is_unsupervised: bool = False
-    """Whether it is a container that nothing would start again."""
+    is_interactive: bool = False
+    """Whether it is a container that nothing would start again, and that a client is attached to."""
     files: tuple[str, ...] = ()
     """The Compose files that define it."""
     daemon_ns: int = 0
@@ -64,7 +64,8 @@ async def read_definition(binding: Binding) -> Definition:
     host, labels = container["HostConfig"], container["Config"].get("Labels") or {}
     is_unsupervised = ((host.get("RestartPolicy") or {}).get("Name") or "no") == "no"
     if isinstance(binding, Docker):
-        return Definition(bool(host.get("AutoRemove")), is_unsupervised)
+        is_attached = any(container["Config"].get(it) for it in ("AttachStdout", "OpenStdin"))
+        return Definition(bool(host.get("AutoRemove")), is_unsupervised and is_attached)
     files = str(labels.get(f"{COMPOSE}project.config_files", "")).split(",")
     try:
         return Definition(files=await run_in_daemon_thread(_defining, binding, files))

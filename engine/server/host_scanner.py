@@ -8,7 +8,8 @@ import aiohttp
 import msgspec
 from msgspec.structs import replace
 
-from engine.config.discovery.capabilities import binding_of, supported_actions
+from engine.checks.host.read import proc
+from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.open_ports import with_open_ports
@@ -21,6 +22,7 @@ from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
 from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult
+from engine.remediation.orchestrators.process.binding import UnmanagedProcess
 from engine.server.host_definitions import QUERY_ERRORS, Definition, is_undefined, read_definition
 from engine.telemetry.adapters.health_probe import run_health_check
 from engine.telemetry.samples import HealthCheckResult
@@ -89,7 +91,7 @@ class HostScanner:
                 replace_file(self._file, msgspec.json.encode(self._known), mode=0o600)
         return HostScan(
             shown,
-            await self._gone(specs, found, effective),
+            await self._gone(specs, found, effective, status),
             frozenset(key for key in new & shown.keys() if self._is_ad_hoc(key, found[key])),
             tuple(filter(None, moved)),
             {key: it.ports for key, it in self._known.items()},
@@ -104,9 +106,9 @@ class HostScanner:
         self._known[key] = replace(known, ports=service.ports or known.ports)
 
     def _is_ad_hoc(self, key: str, service: DiscoveredService) -> bool:
-        if self._known[key].definition.is_unsupervised:
-            return not service.ports
-        return not (service.job or supported_actions(service.resource))
+        if isinstance(binding_of(service.resource), UnmanagedProcess):
+            return proc.link(f"/proc/{service.pid}/fd/1").startswith(("/dev/pts/", "/dev/tty"))
+        return self._known[key].definition.is_interactive and not service.ports
 
     async def _with_health(self, key: str, service: DiscoveredService) -> DiscoveredService:
         known = self._known[key]
@@ -122,13 +124,14 @@ class HostScanner:
         specs: Mapping[str, ServiceSpec],
         found: Mapping[str, DiscoveredService],
         settings: EngineSettings,
+        status: ReportedFleetStatus,
     ) -> frozenset[str]:
-        gone = set[str]()
+        gone, ended = set[str](), ended_processes(settings, status)
         for key in specs.keys() - found.keys():
             name, was = specs[key].name, self._known.get(key, _Remembered()).definition
             others = (binding_of(it.resource) for it in found.values())
             with suppress(*QUERY_ERRORS):
-                if await is_undefined(settings.resources[name], was, others):
+                if name in ended or await is_undefined(settings.resources[name], was, others):
                     gone.add(key)
         return frozenset(gone)
 
@@ -157,6 +160,17 @@ class HostScanner:
                 return MovedPort(spec.name, port_of(written), new)
             self.is_port_unconfirmed = True
         return None
+
+
+def ended_processes(settings: EngineSettings, status: ReportedFleetStatus) -> set[str]:
+    """Return the services without a manager whose process is known to be gone."""
+    return {
+        it.name
+        for it in status.services
+        if not it.alive
+        and it.name not in status.unread
+        and isinstance(settings.resources.get(it.name), UnmanagedProcess)
+    }
 
 
 async def _passes(url: str, service: str, settings: EngineSettings) -> bool:

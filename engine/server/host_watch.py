@@ -7,12 +7,14 @@ from pathlib import Path
 import structlog
 
 from engine.config.host_changes import HostDifferences, HostScan, missing_calls
-from engine.config.loader import EngineSettings
+from engine.config.loader import EngineSettings, with_discovered_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.types import WorkloadsChanged
+from engine.remediation.orchestrators.process.find import MIN_WORKER_AGE_MS, SHORT_LIVED
 from engine.server.host_fingerprint import Fingerprint, FingerprintReader
-from engine.server.host_scanner import HostScanner
+from engine.server.host_scanner import HostScanner, ended_processes
 from engine.topology.model import Connection, Omission
+from engine.topology.references import References
 
 IDLE_SCAN_S = 600.0
 CHANGED_SCAN_S = 20.0
@@ -36,13 +38,13 @@ class HostWatch:
         self._inputs: object = None
         self._hints: object = None
         self._missing_s: dict[str, float] = {}
-        self._scanned_s = self._opened_s = float("-inf")
+        self._scanned_s = self._opened_s = self._changed_s = float("-inf")
         self._is_unsure = False
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
         """What the last scan left out."""
-        return self._scanner.omissions
+        return (*self._differences.postponed, *self._scanner.omissions)
 
     async def due(
         self,
@@ -53,10 +55,13 @@ class HostWatch:
         now_s: float,
         *,
         is_fixing: bool = False,
+        references: References | None = None,
     ) -> list[WorkloadsChanged]:
         """Scan the host if something suggests a change, and return the reports to submit now."""
         fingerprint, calls = self._fingerprints.read(), missing_calls(fleet, connections)
-        inputs = (fleet, set(status.unread), is_fixing)
+        ended = ended_processes(with_discovered_workloads(settings, fleet), status)
+        needs = self._differences.depend_on(references)
+        inputs = (fleet, set(status.unread), ended, needs, is_fixing)
         hints = (calls, [it.exit for it in status.services])
         has_changed = (fingerprint, hints) != (self._fingerprint, self._hints)
         interval_s = CHANGED_SCAN_S if has_changed or self._is_unsure else IDLE_SCAN_S
@@ -80,17 +85,23 @@ class HostWatch:
         missing = {it.workload for it in fleet.service if it.is_on_host} - scan.found.keys()
         self._missing_s = {it: self._missing_s.get(it, now_s) for it in missing}
         is_missing = any(now_s - it < MISSING_WATCH_S for it in self._missing_s.values())
+        self._changed_s = now_s if has_changed else self._changed_s
+        # A worker without a port becomes a service by its age, which changes no fingerprint.
+        is_aging = now_s - self._changed_s <= MIN_WORKER_AGE_MS / 1_000 and any(
+            it.reason == SHORT_LIVED for it in self.omissions
+        )
         # From inside a container, the fingerprint does not show the processes of the services.
         self._is_unsure = (
             has_changed
             or bool(scan.moved)
             or is_missing
+            or is_aging
             or not any(it.pid for it in scan.found.values())
         )
         if is_fixing:  # A fix may replace a container, and a new fleet would wait for the fix.
             scan, calls = HostScan(moved=scan.moved), []
         left_out = self._differences.left_out
-        reports = self._differences.due(settings, fleet, scan, calls, now_s)
+        reports = self._differences.due(settings, fleet, scan, calls, now_s, references)
         if set(self._differences.left_out) - set(left_out):
             log.warning("fleet_is_full", left_out=len(self._differences.left_out))
         return reports

@@ -16,6 +16,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.topology.model import Connection, Omission
+from engine.topology.references import References, references_in
 
 
 class MachineMonitor:
@@ -40,12 +41,20 @@ class MachineMonitor:
         found = self._checks.report.system_map if self._checks else None
         return found.connections if found else ()
 
+    @property
+    def references(self) -> References | None:
+        """What the services currently route to and call, or None if there is no map."""
+        memory = it.memory if (it := self._map_collector()) else None
+        return None if memory is None else references_in(memory, self._clock.unix_ms())
+
     def show_omissions(self, omissions: tuple[Omission, ...]) -> None:
         """Add what discovery has left out to the map."""
-        if self._checks and isinstance(
-            it := self._checks.collector(MapCollector.name), MapCollector
-        ):
+        if it := self._map_collector():
             it.left_out = omissions
+
+    def _map_collector(self) -> MapCollector | None:
+        found = self._checks.collector(MapCollector.name) if self._checks else None
+        return found if isinstance(found, MapCollector) else None
 
     async def follow(
         self,

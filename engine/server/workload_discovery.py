@@ -153,5 +153,7 @@ class WorkloadDiscovery:
             self._host = HostWatch(self._file)
         monitor.show_omissions(self._host.omissions)
         return await self._host.due(
-            settings, fleet, monitor.status, monitor.connections, now_s, is_fixing=self.is_fixing()
+            *(settings, fleet, monitor.status, monitor.connections, now_s),
+            is_fixing=self.is_fixing(),
+            references=monitor.references,
         )

@@ -41,6 +41,8 @@ class KnownAddress(msgspec.Struct, frozen=True):
     provenance: Provenance
     callees: tuple[str, ...]
     seen_ms: int
+    is_taken_over: bool = False
+    """Whether it is a Unix socket on which a process other than ``callees`` listens now."""
 
 
 class MapMemory(msgspec.Struct, frozen=True):
@@ -174,6 +176,8 @@ def _known_addresses(
         # Ports and container addresses are reused, so an old connection keeps its old service.
         is_open = is_current or any(map(is_external, last))
         callees = book.services_at(caller, address) if is_open else ()
+        is_taken_over = bool(address.path) and not callees and is_current
+        is_taken_over = is_taken_over and book.is_unmanaged(caller, address)
         if is_current and provenance is Provenance.CONFIGURED and address not in upstreams:
             # Services that share their settings name each other, and name their own public URL.
             services = (readings[it] for it in callees or last if it in readings)
@@ -191,8 +195,14 @@ def _known_addresses(
             if not callees and is_call and book.is_unmanaged(caller, address):
                 callees = (external_name(caller, address),)
         if callees:
-            found.append(KnownAddress(address, provenance, callees, at_ms))
-    return found
+            found.append(KnownAddress(address, provenance, callees, at_ms, is_taken_over))
+    # An earlier connection is over if the configuration has stopped naming its service.
+    dropped = _configured_callees(before) - _configured_callees(found)
+    return [it for it in found if it.seen_ms == now_ms or not dropped.issuperset(it.callees)]
+
+
+def _configured_callees(known: Iterable[KnownAddress]) -> set[str]:
+    return {name for it in known if it.provenance is Provenance.CONFIGURED for name in it.callees}
 
 
 def _shares_settings(caller: ServiceReading, callee: ServiceReading) -> bool:

@@ -54,6 +54,11 @@ class MapCollector(Collector):
         self._samples: deque[Sockets] = deque(maxlen=MAX_SAMPLES)
         self._debouncer = Debouncer(MIN_WAIT_MS)
 
+    @property
+    def memory(self) -> MapMemory | None:
+        """The result of the latest run, or None before the first."""
+        return self._memory
+
     def sample(
         self, services: Sequence[ServiceTarget], only: Collection[str] | None = None
     ) -> None:

@@ -2,14 +2,16 @@
 
 import asyncio
 import json
+import os
 from contextlib import aclosing, closing
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
 
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.settings_diff import discovery_table_text, new_calls
-from engine.config.host_changes import BURST_EPOCHS
+from engine.config.host_changes import BURST_EPOCHS, EPOCH_INTERVAL_S, FREE_MOVES_PER_HOUR
 from engine.config.host_discovery import resource_key
 from engine.config.loader import (
     binding_digest,
@@ -19,7 +21,7 @@ from engine.config.loader import (
     with_discovered_workloads,
 )
 from engine.consensus.cluster.fleet_changes import differences, merge_discovered_services
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
@@ -41,6 +43,8 @@ from engine.server.host_watch import HostWatch
 from engine.server.log_sources import LogSources
 from engine.server.machine_monitor import MachineMonitor
 from engine.topology.model import Connection, Provenance
+from engine.topology.proxy.model import Address
+from engine.topology.references import References
 from tests.cluster_harness import OPERATOR, ClusterHarness
 from tests.unit.notify.notifier_harness import notifier_harness
 from tests.unit.notify.test_warnings import CHANNELS
@@ -56,6 +60,7 @@ class Host:
         self.directory, self.cluster, self.notices = directory, ClusterHarness(), FleetNotices()
         self.listed, self.defined, self.transient, self.connections = {}, set(), set(), []
         self.now_s, self.scans, self.is_broken = 0, 0, False
+        self.references, self.attached = References(), set()
         self.start("web")
         self.start("db")
         self.configure(WEB + DB)
@@ -103,7 +108,7 @@ class Host:
                 [
                     {
                         "HostConfig": {"AutoRemove": name in self.transient},
-                        "Config": {"Labels": labels},
+                        "Config": {"Labels": labels, "AttachStdout": name in self.attached},
                     }
                 ]
             )
@@ -132,8 +137,10 @@ class Host:
     async def after(self, seconds=57):
         for _ in range(seconds // 3):
             self.now_s += 3
-            inputs = (self.settings, self.fleet, ReportedFleetStatus(()), self.connections)
-            if reports := await self.watch.due(*inputs, self.now_s):
+            names = (it.name for it in self.fleet.service if it.name not in self.listed)
+            status = ReportedFleetStatus(tuple(ServiceStatus(it, False, None) for it in names))
+            inputs = (self.settings, self.fleet, status, self.connections)
+            if reports := await self.watch.due(*inputs, self.now_s, references=self.references):
                 self.apply(*reports)
         return {it.name for it in self.fleet.service}
 
@@ -208,15 +215,15 @@ async def test_a_compose_service_leaves_only_when_its_file_drops_it(host, tmp_pa
 
 
 async def test_what_is_transient_or_has_never_run_does_not_join(host):
-    host.transient = {"run-1", "once"}
+    host.transient, host.attached = {"run-1", "once"}, {"build"}
     for name in ("run-1", "dead"):
         host.start(name)
     host.listed["dead"] = replace(host.listed["dead"], state="down (exit-code)")
-    for name in ("once", "build"):
+    for name in ("once", "build", "worker"):
         host.start(name, type="docker", container=name)
 
-    assert await host.after(300) == {"web", "db"}
-    assert await host.after(400) == {"web", "db", "build"}
+    assert await host.after() == await host.after(300) == {"web", "db", "worker"}
+    assert await host.after(300) == {"web", "db", "worker", "build"}
 
 
 @pytest.mark.parametrize(
@@ -308,11 +315,11 @@ async def test_an_idle_host_is_scanned_six_times_an_hour(host):
 async def test_a_thousand_services_that_come_and_go_leave_nothing_behind(host, tmp_path):
     for number in range(1_000):
         host.start(f"preview-{number}")
-        await host.after(45)
+        assert f"preview-{number}" in await host.after(45)
         host.delete(f"preview-{number}")
 
-    assert await host.after(1_000) == {"web", "db"}
-    assert BURST_EPOCHS < host.cluster.genesis.epoch < 100
+    assert await host.after() == {"web", "db"}
+    assert len(host.cluster.council.constitutions) < 100 < host.cluster.genesis.epoch
     assert not any(host.cluster.genesis.amendments.workloads)
     assert len(json.loads((tmp_path / "discovery.json").read_text())) == 2
 
@@ -391,13 +398,131 @@ async def test_a_pm2_application_joins_beside_its_unit_and_outlasts_its_daemon(h
     assert "api" in await host.after(900)
 
 
-async def test_a_process_without_a_manager_joins_late_and_never_leaves(host):
-    for port in (1, 2):
-        host.start(f"chat-{port}", type="process", program="node", port=port)
-    assert "chat-1" not in await host.after(300)
-    await host.after(400)
-    host.delete("chat-1")
-    assert "chat-1" in await host.after(900)
+CHAT = {"type": "process", "program": "node", "port": 1}
+CONTAINER = {"type": "docker", "container": "chat"}
+UNIT = {"type": "systemd", "unit": "chat.service"}
+WEB_TO_CHAT = frozenset({("web", "chat")})
+
+
+async def test_a_process_that_nothing_uses_joins_and_leaves_with_one_notice_each(host):
+    host.start("chat", **CHAT)
+    assert "chat" in await host.after()
+    host.delete("chat")
+
+    assert "chat" not in await host.after(9)
+    assert host.texts[1:] == ["service chat was removed and is no longer monitored"]
+
+
+async def test_a_process_in_a_terminal_joins_late_unless_a_service_calls_it(host):
+    controller, terminal = os.openpty()
+    process = await asyncio.create_subprocess_exec("cat", stdin=-1, stdout=terminal)
+    try:
+        for name, port in (("chat", 1), ("draft", 2)):
+            host.start(name, type="process", program="node", port=port)
+            host.listed[name] = replace(host.listed[name], pid=process.pid, ports=(port,))
+        assert await host.after(120) == {"web", "db"}
+        host.references = References(unmonitored=frozenset({Address("127.0.0.1", 1)}))
+
+        assert await host.after(3) == {"web", "db", "chat"}
+        assert [it.subject for it in host.watch.omissions if it.subject != "chat"] == ["draft"]
+        assert "draft" in await host.after(510)
+    finally:
+        await process.communicate(b"")
+        os.close(controller)
+        os.close(terminal)
+
+
+@pytest.mark.parametrize(
+    ("resource", "references"),
+    [
+        *((it, References(configured=WEB_TO_CHAT)) for it in (CHAT, CONTAINER, UNIT)),
+        *((it, References(observed=WEB_TO_CHAT)) for it in (CHAT, CONTAINER)),
+        (CHAT, None),
+    ],
+)
+async def test_a_service_that_vanishes_stays_until_nothing_uses_it(host, resource, references):
+    host.start("chat", **resource)
+    await host.after()
+    host.references = references
+    host.delete("chat")
+    assert "chat" in await host.after(3_600)
+
+    host.references = References()
+    assert "chat" not in await host.after(3)
+
+
+async def test_a_deleted_unit_leaves_although_it_was_called_earlier(host):
+    host.references = References(observed=frozenset({("web", "db")}))
+    host.delete("db")
+
+    assert await host.after() == {"web"}
+
+
+async def test_a_route_prevents_neither_a_rename_nor_an_exclusion(host, port):
+    host.references = References(configured=WEB_TO_CHAT | {("web", "db")})
+    host.start("chat", **CHAT)
+    host.start("db", (port,))
+    await host.after()
+    host.delete("db")
+    host.delete("chat")
+    host.start("store", (port,))
+    assert await host.after() == {"web", "store", "chat"}
+
+    host.configure(f'exclude = ["chat"]\n{WEB}{DB}')
+    assert "chat" not in await host.after()
+
+
+async def test_a_listed_process_never_leaves(host):
+    resource = 'resource = { type = "process", program = "node", port = 1 }'
+    host.configure(f'{WEB}{DB}[[service]]\nname = "chat"\n{resource}')
+
+    assert host.fleet.spec("chat").is_on_host
+    assert "chat" in await host.after(900)
+
+
+async def test_under_constant_change_each_change_takes_less_than_a_minute(host):
+    changed_s = {}
+    for number in range(400):
+        for it in (number, number - 12):
+            changed_s[f"job-{it}"] = host.now_s
+        host.start(name := f"job-{number}", type="docker", container=name)
+        if number >= 12:
+            host.delete(f"job-{number - 12}")
+        names = await host.after(6)
+        assert all(host.now_s - changed_s[it] < 60 for it in names ^ host.listed.keys())
+
+    assert (
+        BURST_EPOCHS
+        < host.cluster.genesis.epoch
+        <= BURST_EPOCHS + host.now_s / EPOCH_INTERVAL_S + 1
+    )
+
+
+async def test_a_flapping_service_is_dampened_and_no_other_is(host):
+    for number in range(30):
+        host.start("flaky")
+        host.start(f"other-{number}")
+        assert f"other-{number}" in await host.after()
+        host.delete("flaky")
+        assert "flaky" not in await host.after()
+        if number == 6:
+            assert sum("flaky" in it for it in host.texts) == 8
+    assert not any("flaky" in it for it in host.texts[-20:])
+
+    host.start("flaky")
+    assert "flaky" in await host.after(150)
+
+
+async def test_a_flapping_port_is_followed_only_when_it_lasts(host, monkeypatch):
+    monkeypatch.setattr(host_scanner, "_passes", AsyncMock(return_value=True))
+    host.configure(f'{DB}{WEB}health = "http://127.0.0.1:1/up"')
+    for port in range(1, 30):
+        host.start("web", (port,))
+        await host.after(30)
+    assert len(host.texts) == FREE_MOVES_PER_HOUR
+
+    await host.after(120)
+    assert host.effective.health["web"] == "http://127.0.0.1:29/up"
 
 
 async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
