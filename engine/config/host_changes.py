@@ -37,7 +37,7 @@ JOIN_AFTER_S = 20.0
 AD_HOC_JOIN_AFTER_S = 600.0
 """How long something must run that may be a one-off task, such as a server in somebody's terminal."""
 UNDEFINED_FOR_S = 6.0
-"""How long a unit, program or process must be gone. A container gets longer, as a deployment deletes it."""
+"""How long a unit or program must be undefined. Unlike a container, a deployment does not delete it."""
 CALLS_AFTER_S = 60.0
 """How long a new call waits for others."""
 BURST_EPOCHS = 30
@@ -265,9 +265,8 @@ def _removals(
         is_discovered = spec.found is not None and spec.name not in settings.resources
         if is_discovered and (binding is None or config.leaves_out(binding, spec.name, shown)):
             yield removal, 0.0
-        elif spec.workload in scan.gone and isinstance(binding, UnmanagedProcess):
-            if is_discovered:  # The user expects a listed process to run.
-                yield removal, UNDEFINED_FOR_S
+        elif isinstance(binding, UnmanagedProcess) and not is_discovered:
+            continue  # The end of a process proves no intent, and the user expects this one to run.
         elif spec.workload in scan.gone:
             yield removal, UNDEFINED_FOR_S if _is_defined(binding) else REMOVE_AFTER_S
 

@@ -52,6 +52,10 @@ class MachineMonitor:
         if it := self._map_collector():
             it.left_out = omissions
 
+    def _is_unused(self, service: str) -> bool:
+        references = self.references
+        return references is not None and not references.needed({service}, deleted=())
+
     def _map_collector(self) -> MapCollector | None:
         found = self._checks.collector(MapCollector.name) if self._checks else None
         return found if isinstance(found, MapCollector) else None
@@ -67,7 +71,11 @@ class MachineMonitor:
         manifest, previous = manifest_of(self._paths, fleet), self._current
         if previous is not None:
             reader.continue_from(previous[2])
-        written = (settings_of(self._paths), manifest.objective)
+        listed = settings_of(self._paths)
+        discovered = {it.name for it in manifest.service if it.found}
+        discovered -= listed.resources.keys() if listed else set()
+        reader.is_expendable = lambda name: name in discovered and self._is_unused(name)
+        written = (listed, manifest.objective)
         if written != self._started_with or self._checks is None:
             await self.aclose()
         self._current, self._started_with = (manifest, settings, reader), written

@@ -24,6 +24,7 @@ from engine.consensus.cluster.fleet_changes import differences, merge_discovered
 from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.clock import SystemClock
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, HostWorkload, Policy, WorkloadsChanged
 from engine.incidents.views.fleet_notices import FleetNotices
@@ -344,6 +345,28 @@ async def test_the_checks_and_states_of_other_services_outlive_a_change(host, tm
             assert [it.name for it in monitor.status.services] == list(store.services()) == ["web"]
 
 
+@pytest.mark.parametrize("is_routed", [False, True])
+async def test_the_end_of_a_discovered_process_is_a_crash_only_if_it_is_used(
+    host, tmp_path, monkeypatch, is_routed
+):
+    host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
+    host.start("chat", **CHAT)
+    await host.after()
+    references = References(configured=WEB_TO_CHAT if is_routed else frozenset())
+    monkeypatch.setattr(MachineMonitor, "references", references)
+    paths, clock = DataPaths(tmp_path / "data"), SystemClock()
+    paths.actuator.mkdir(parents=True)
+    prepare(tmp_path / "shop.toml", paths)
+    async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
+        with closing(ExecutorStore(paths.hands)) as store:
+            reader = ServiceStateReader(host.effective.resources, store, clock)
+            await monitor.follow(host.effective, host.fleet, reader, ())
+            reader._take("chat", ObservedState(True, "1"))
+            status = reader._take("chat", ObservedState(False, exit="the process is gone"))
+
+    assert (status.life.state is ProcessLifecycleState.STOPPED) is not is_routed
+
+
 def test_connect_writes_its_own_scope_and_saves_a_call_to_a_new_service(host):
     table = discovery_table_text(DiscoveryOptions(("systemd", "prometheus")), host.listed.values())
     host.configure(table.removeprefix("[discovery]") + WEB)
@@ -409,7 +432,7 @@ async def test_a_process_that_nothing_uses_joins_and_leaves_with_one_notice_each
     assert "chat" in await host.after()
     host.delete("chat")
 
-    assert "chat" not in await host.after(9)
+    assert "chat" not in await host.after()
     assert host.texts[1:] == ["service chat was removed and is no longer monitored"]
 
 
