@@ -31,6 +31,10 @@ class PlanningSchedule(IdleSchedule):
         super().__init__()
         self._statuses: dict[str, ServiceStatus] = {}
 
+    def forget_statuses(self) -> None:
+        """Drop the remembered statuses, because some may be of services that have left the fleet."""
+        self._statuses.clear()
+
     def see(self, seen: Observation, now_ms: int) -> None:
         """Update the schedule for the observation ``seen``, which arrived at the monotonic ``now_ms``."""
         match seen:

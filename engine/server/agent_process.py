@@ -238,6 +238,7 @@ class Agent:
             self._enter_epoch(self._council.genesis)
         if self._council.manifest != fleet:
             self._window.follow(self._council.manifest)
+            self._schedule.forget_statuses()
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
         self._schedule.wake(self._now().monotonic_ms)

@@ -244,10 +244,12 @@ class ChangeIntake:
                 self._write(partial(ChangeLog.add, change=change))
 
     def _see_status(self, status: FleetStatus) -> None:
+        fleet = self._machine.manifest
+        self._releases = {name: it for name, it in self._releases.items() if fleet.spec(name)}
         for service in status.services:
             name, releases = service.name, service.changes
             known = self._releases.get(name, ())
-            if len(releases) < 2 or releases == known or self._machine.manifest.spec(name) is None:
+            if len(releases) < 2 or releases == known or fleet.spec(name) is None:
                 continue
             now_ms, state = self._clock.unix_ms(), self._reports().state(name)
             is_covered = state is not None and state.has_release

@@ -375,7 +375,13 @@ class Engine:
 
     def _taken(self, entry: LedgerEntry, _received_ns: int) -> None:
         """Apply a new, verified ledger entry to the engine's state. It may not be on disk yet."""
+        fleet = self._council.manifest
         self._replacements.followed(self._fold(entry, self._follower.received_ms))
+        if (now := self._council.manifest) is not fleet:
+            # These stores have room for a limited number of services.
+            for name in {it.name for it in fleet.service} - {it.name for it in now.service}:
+                self._screen.logs.forget(name)
+                self._incident_logs.recent.forget(name)
         self._snapshots.settle()
         for schedule in (self._showing, self._notifying):
             schedule.wake(self._clock.monotonic_ns() // 1_000_000, BUSY_AFTER_ENTRY_MS)

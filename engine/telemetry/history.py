@@ -106,6 +106,12 @@ class History:
         self.spans_from_s: float | None = None
         self.reader: HistorySubscriber | None = None
 
+    def forget(self, service: str) -> None:
+        """Drop the series and log counts of a service that has left, which would crowd out others."""
+        self.series = {key: it for key, it in self.series.items() if key[0] != service}
+        self.logs = {key: it for key, it in self.logs.items() if key.service != service}
+        self.queues.pop(service, None)
+
     def tell(self, reader: HistorySubscriber | None) -> None:
         """Set the subscriber that receives all parsed telemetry, replacing any previous one."""
         self.reader = reader

@@ -146,6 +146,11 @@ class RecentExamples:
         """The last two occurrences, newest first, by service and template."""
         self._events: dict[str, _Event] = {}
 
+    def forget(self, service: str) -> None:
+        """Drop the lines of a service that has left the fleet."""
+        self._newest.pop(service, None)
+        self._events.pop(service, None)
+
     def add(
         self, service: str, level: str, template: str, text: str, stack: str, at_ms: int
     ) -> None:

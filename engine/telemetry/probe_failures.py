@@ -130,6 +130,12 @@ class CheckFailures:
         else:
             self._latest.pop(key, None)
 
+    def forget(self, service: str) -> None:
+        """Drop the results of a service that has left the fleet."""
+        for key in ((HEALTH_CHECK, service), (PROBE, service)):
+            self._latest.pop(key, None)
+            self._results.pop(key, None)
+
     def is_repeated(self, failure: CheckFailure) -> bool:
         """Check whether a probe or health check failed for this reason in two of its last four results."""
         return self._results[failure.check, failure.service].reasons.count(failure.reason) > 1

@@ -216,6 +216,11 @@ class SlidingWindow:
         """Switch to a new manifest, keeping the data of the services that remain."""
         self.manifest = manifest
         names = [spec.name for spec in manifest.service]
+        for name in self._health.keys() - set(names):
+            self.history.forget(name)
+            self.check_failures.forget(name)
+            self._out_of_files_ms.pop(name, None)
+            self._doubted.pop(health_source_name(name), None)
         calls = [(call.caller, call.callee) for call in manifest.call]
         others = {it for it in self._links if it[0] in IMPLICIT_CALLERS and it[1] in names}
         self._links = {it: self._links.get(it) or LinkSeries() for it in (*calls, *sorted(others))}

@@ -100,6 +100,7 @@ class DnsEvaluator:
         the ``services``, or if the host has not changed and a service is down (``any_down``). A single run
         (``once``) has no history, so it reports each failure as a warning.
         """
+        self._last_good = {key: it for key, it in self._last_good.items() if key[0] in services}
         for it in lookups:
             good = self._last_good.get((it.service, it.variable))
             subject = f"The host name {it.host} in {it.variable} of {it.service}"

@@ -61,6 +61,10 @@ class LogTails:
         number = lines[-1].number + 1 if lines else self._first_number
         lines.append(_Line(number, at_ms, level, text))
 
+    def forget(self, service: str) -> None:
+        """Drop the lines of a service that has left the fleet."""
+        self._lines.pop(service, None)
+
     def page(self, query: LogQuery) -> LogPage | None:
         """Return the queried lines, or None if the service has logged nothing."""
         lines = self._lines.get(query.service)

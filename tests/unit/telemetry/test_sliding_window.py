@@ -8,6 +8,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.telemetry.prometheus import TextReader
+from engine.telemetry.records import MetricPoint
 from engine.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
@@ -286,6 +287,22 @@ def test_a_fleet_change_keeps_the_data_of_the_remaining_services() -> None:
     assert window.status("payments") is not None
     assert window.status(gone) is None
     assert window.answers("mailer", 0, START_MS) == []
+
+
+def test_services_that_come_and_go_leave_nothing_in_the_window() -> None:
+    window = SlidingWindow(SHOP)
+    for number in range(3):
+        name = ServiceName(f"preview-{number}")
+        spec = msgspec.structs.replace(SHOP.service[0], name=name)
+        window.follow(msgspec.structs.replace(SHOP, service=(*SHOP.service, spec)))
+        window.add(StatusObservation(START_MS + number, FleetStatus((running(name),))))
+        window.add(HealthObservation(START_MS + number, name, HealthCheckResult.WELL))
+        window.add(LogObservation(START_MS + number, name, "error", "failed", 1))
+        window.history.add(MetricPoint(START_MS / 1_000, name, "queue_length", 1.0))
+
+    held = repr([vars(it) for it in (window, window.history, window.check_failures)])
+
+    assert [f"preview-{it}" in held for it in range(3)] == [False, False, True]
 
 
 def test_a_service_that_only_its_orchestrator_names_is_a_newcomer_until_it_is_gone() -> None:

@@ -57,6 +57,8 @@ class DiskCollector(Collector):
         found: dict[str, tuple[str, Filesystem]] = {}
         self._read(table, "", parsed, found)
         denied: list[str] = []
+        names = {it.name for it in context.services}
+        self._scanned = {name: it for name, it in self._scanned.items() if name in names}
         for service in context.services:
             if service.pids and not proc.link(f"/proc/{service.pids[0]}/root"):
                 denied += [service.name] * os.path.exists(f"/proc/{service.pids[0]}")  # noqa: PTH110

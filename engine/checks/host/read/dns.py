@@ -44,6 +44,9 @@ class DnsCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Look up the names of all running services, each service in a thread of its own."""
         running = [it for it in context.services if it.pids][:MAX_SERVICES]
+        names = {it.name for it in context.services}
+        self._resolved = {key for key in self._resolved if key[0] in names}
+        self._unused = {key: it for key, it in self._unused.items() if key[0] in names}
         lookups: list[NameLookup] = []
         denied: list[str] = []
         with ThreadPoolExecutor(8) as pool:
@@ -60,7 +63,7 @@ class DnsCollector(Collector):
                     continue  # The process has exited.
         found = self._evaluator.evaluate(
             lookups,
-            {it.name for it in context.services},
+            names,
             any_down=any(not it.pids and not it.is_job for it in context.services),
             once=context.once,
         )
