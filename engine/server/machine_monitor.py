@@ -16,6 +16,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.topology.model import Connection, Omission
+from engine.topology.references import References, references_in
 
 
 class MachineMonitor:
@@ -40,12 +41,24 @@ class MachineMonitor:
         found = self._checks.report.system_map if self._checks else None
         return found.connections if found else ()
 
+    @property
+    def references(self) -> References | None:
+        """What the services currently route to and call, or None if there is no map."""
+        memory = it.memory if (it := self._map_collector()) else None
+        return None if memory is None else references_in(memory, self._clock.unix_ms())
+
     def show_omissions(self, omissions: tuple[Omission, ...]) -> None:
         """Add what discovery has left out to the map."""
-        if self._checks and isinstance(
-            it := self._checks.collector(MapCollector.name), MapCollector
-        ):
+        if it := self._map_collector():
             it.left_out = omissions
+
+    def _is_unused(self, service: str) -> bool:
+        references = self.references
+        return references is not None and not references.needed({service}, deleted=())
+
+    def _map_collector(self) -> MapCollector | None:
+        found = self._checks.collector(MapCollector.name) if self._checks else None
+        return found if isinstance(found, MapCollector) else None
 
     async def follow(
         self,
@@ -58,7 +71,11 @@ class MachineMonitor:
         manifest, previous = manifest_of(self._paths, fleet), self._current
         if previous is not None:
             reader.continue_from(previous[2])
-        written = (settings_of(self._paths), manifest.objective)
+        listed = settings_of(self._paths)
+        discovered = {it.name for it in manifest.service if it.found}
+        discovered -= listed.resources.keys() if listed else set()
+        reader.is_expendable = lambda name: name in discovered and self._is_unused(name)
+        written = (listed, manifest.objective)
         if written != self._started_with or self._checks is None:
             await self.aclose()
         self._current, self._started_with = (manifest, settings, reader), written
