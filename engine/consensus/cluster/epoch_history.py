@@ -3,7 +3,7 @@
 Each configuration repeats all changes since bootstrap, and workloads may come and go many times a
 day. An epoch that changes only workloads is therefore stored as its difference from the previous one.
 
-From format 5.1 on, such an epoch is pruned when it is old. A history is then ordered by epoch
+From format 5.2 on, such an epoch is pruned when it is old. A history is then ordered by epoch
 number but has gaps, and the two epochs around a gap have the same keys and policy.
 """
 
@@ -22,7 +22,7 @@ from engine.consensus.cluster.epoch_config import (
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.watched_workloads import WorkloadAmendments
 from engine.core.codec import Malformed
-from engine.core.types import AddedWorkload, Digest, HostWorkload, RemovedWorkload, WorkloadLink
+from engine.core.types import AddedWorkload, Digest, RemovedWorkload, WorkloadLink
 
 __all__ = [
     "RECENT_EPOCHS",
@@ -42,6 +42,8 @@ VERIFIED_WORKLOAD_EPOCHS = 32
 """A plan stays valid across this many epochs that change only workloads."""
 RECENT_EPOCHS = 2 * VERIFIED_WORKLOAD_EPOCHS + 1
 """The newest epochs are never pruned: a certificate may be old, and its plan as much older again."""
+PRUNED_SINCE = (5, 2)
+"""The snapshots of earlier formats, whose digests the agents sign, list every epoch."""
 _Workload = TypeVar("_Workload")
 _Item = TypeVar("_Item")
 
@@ -131,13 +133,8 @@ def may_skip_to(old: Genesis, new: Genesis) -> bool:
         isinstance(old, EpochConfig)  # The cluster ID is the digest of the unchanged genesis.
         and old.epoch < new.epoch
         and _equal_except_workloads(old, new)
-        and _prunes_epochs(old)
+        and catalogue_of(old).version >= PRUNED_SINCE
     )
-
-
-def _prunes_epochs(config: EpochConfig) -> bool:
-    """Check for format 5.1 or later. Snapshots of earlier formats list every epoch."""
-    return catalogue_of(config).allows(HostWorkload)
 
 
 def append_and_prune(

@@ -12,8 +12,10 @@ import msgspec
 
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.epoch_history import (
+    RECENT_EPOCHS,
     StoredEpoch,
     append_and_prune,
+    differ_only_in_workloads,
     expand_epoch,
     may_skip_to,
     shorten_epoch,
@@ -145,12 +147,19 @@ def read_verified_epoch_proofs(
 ) -> Sequence[EpochStartProof]:
     """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
+    Formats before 5.2 keep every epoch. An old one that changes only workloads is not verified: it
+    has the keys and the policy of a verified epoch, and authorizes no new action.
+
     Raises:
         Malformed: The file or one of its proofs is invalid.
     """
     found = list(read_unverified_epoch_proofs(path))
     for at, began in enumerate(found):
         previous = found[at - 1].charter if at else genesis
+        is_old = began.charter.epoch == at + 1 <= len(found) - RECENT_EPOCHS
+        is_unpruned = is_old and not may_skip_to(previous, began.charter)
+        if is_unpruned and differ_only_in_workloads(previous, began.charter):
+            continue
         try:
             next_committee(began, Committee(previous, verifier))
         except FrameRejected as error:

@@ -47,7 +47,7 @@ def _log(pattern: str, holds: str) -> DataFileKind:
 
 KINDS = (
     DataFileKind("genesis.json", "the cluster's keys and rules", MIB, "written once"),
-    DataFileKind("charters.json", "keys and rules of later epochs", 16 * MIB, "the newest 65 epochs, and two for each change by an operator"),
+    DataFileKind("charters.json", "keys and rules of later epochs", 16 * MIB, "from format 5.2 on, the newest 65 epochs and two for each change by an operator"),
     DataFileKind("fleet.toml", "the fleet", MIB, "you"),
     DataFileKind("policy.toml", "the initial policy", MIB, "you"),
     DataFileKind("settings.toml", "the monitoring settings", MIB, "you"),

@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.catalogues import RELEASED
-from engine.consensus.cluster.epoch_history import RECENT_EPOCHS, append_and_prune, find_epoch
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED
+from engine.consensus.cluster.epoch_history import RECENT_EPOCHS, find_epoch
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Limits, Rules
 from engine.consensus.committee import Committee, FrameRejected
@@ -39,26 +39,31 @@ from engine.consensus.messages import (
 from engine.consensus.replica import Replica
 from engine.consensus.resume import ReplicaStartState
 from engine.consensus.settings import settings_of
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import Malformed, encode
 from engine.core.types import (
+    CatalogueUpgraded,
     EquivocationProven,
     LedgerEntry,
     RemovedWorkload,
     StateDigestReported,
     WorkloadsChanged,
 )
-from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER, ClusterHarness, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, VERIFIER, ClusterHarness, signer_of
 from tests.unit.consensus.cluster.test_host_workloads import BOUND, FLEET, new_caller
 
 PRUNED, POLICY_EPOCH = 3, 6
+FORMAT_5_1 = next(it for it in RELEASED if it.version == (5, 1))
 
 
 class History:
     """A ledger in which previews come and go, with a change of policy in ``POLICY_EPOCH``."""
 
-    def __init__(self, changes):
-        self.harness, self.replay = ClusterHarness(), Replay(ClusterHarness().council)
-        self.genesis = self.harness.genesis
+    def __init__(self, changes, catalogue=NEWEST):
+        self.harness = ClusterHarness()
+        self.genesis = replace(self.harness.genesis, catalogue=catalogue.digest)
+        self.harness.genesis = self.genesis
+        self.replay = self.new_replay()
         self.entries, self.proofs = [], []
         self._end_epoch(OPERATOR, self.harness.edited(FLEET))
         self.churn(POLICY_EPOCH - 2)
@@ -72,6 +77,12 @@ class History:
             removed = tuple(RemovedWorkload(it.service, BOUND) for it in added)
             report = new_caller(f"preview-{len(self.proofs):04}")
             self._end_epoch(ACTUATOR, WorkloadsChanged(report.added, removed, report.links))
+
+    def new_replay(self):
+        return Replay(IncidentStateMachine(self.genesis, self.harness.rules, MANIFEST, VERIFIER))
+
+    def upgrade(self):
+        self._end_epoch(OPERATOR, CatalogueUpgraded(self.harness.command(), encode(NEWEST)))
 
     def _end_epoch(self, author, operation):
         epochs, batch = self.replay.epochs, (self.harness.sign(author, operation)[1],)
@@ -144,27 +155,43 @@ def test_the_epochs_around_a_change_of_policy_and_the_recent_ones_are_kept(histo
     ]
 
 
-def test_format_4_keeps_every_epoch(history):
-    older, kept = next(it for it in RELEASED if it.version == (4, 4)), []
-    for it in history.proofs:
-        append_and_prune(kept, replace(it.charter, catalogue=older.digest))
-
-    assert len(kept) == len(history.proofs)
-
-
-def test_data_from_before_the_pruning_opens_to_the_same_state(history, tmp_path):
-    unpruned, path = Replay(ClusterHarness().council), tmp_path / "charters.json"
+def test_format_5_1_keeps_every_epoch_and_so_its_state_digests():
+    history = History(RECENT_EPOCHS + 5, FORMAT_5_1)
+    unpruned = history.new_replay()
     unpruned.epochs = Epochs(Committee(history.genesis, VERIFIER), keeps_all=True)
     for entry in history.entries:
         unpruned.apply(entry)
-    write_epoch_proofs(path, history.proofs)
 
-    for state in (unpruned.state(), history.replay.state()):
-        resumed = Replay(ClusterHarness().council)
-        resumed.resume(state)
-        assert resumed.state() == history.replay.state()
-    assert len(unpruned.epochs.committees) > len(resumed.epochs.committees)
-    assert read_epoch_configs(path, history.genesis, VERIFIER) == resumed.council.constitutions
+    assert digest_of_state(history.replay.state()) == digest_of_state(unpruned.state())
+    assert history.kept_proofs == history.proofs
+
+
+def test_a_start_verifies_few_epochs_of_format_5_1_but_every_change_of_keys(tmp_path):
+    history, path, verifier = History(100, FORMAT_5_1), tmp_path / "epochs", Mock(wraps=VERIFIER)
+    proofs = history.proofs
+    write_epoch_proofs(path, proofs)
+
+    assert len(read_epoch_configs(path, history.genesis, verifier)) == 1 + len(proofs)
+    assert verifier.verify.call_count == 4 * (RECENT_EPOCHS + 2)
+    proofs[9] = EpochStartProof(replace(proofs[9].charter, actuator=bytes(32)), proofs[9].proof)
+    write_epoch_proofs(path, proofs)
+    with pytest.raises(Malformed, match="epoch 10"):
+        read_epoch_configs(path, history.genesis, VERIFIER)
+
+
+def test_pruning_begins_with_the_upgrade_to_format_5_2(tmp_path):
+    history, path = History(5, FORMAT_5_1), tmp_path / "charters.json"
+    history.upgrade()
+    upgraded = len(history.proofs)
+    history.churn(RECENT_EPOCHS + 5)
+    write_epoch_proofs(path, history.kept_proofs)
+    resumed = history.new_replay()
+    resumed.resume(history.replay.state())
+
+    configs = read_epoch_configs(path, history.genesis, VERIFIER)
+    assert [it.epoch for it in configs[: upgraded + 2]] == [*range(upgraded + 1), upgraded + 6]
+    assert configs == resumed.council.constitutions
+    assert resumed.state() == history.replay.state()
 
 
 def test_the_verifier_derives_every_epoch_from_the_ledger(history):
