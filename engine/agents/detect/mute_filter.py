@@ -132,6 +132,8 @@ class MuteFilter:
         needed = with_dependencies(near, manifest)
         taken = {it for each in machine.open_incidents for it in cited_findings(machine, each)}
         for it in window.checks.uncleared(self._now_ms):
+            if it.is_site_outage and it.digest in taken and it.digest not in cited:
+                continue  # That site's own incident pages.
             reach = near if it.digest in taken or not it.is_cause else near | needed
             is_near = it.check.opens_incident and signal_of(it, manifest).service in reach
             if it.is_critical and (is_near or it.digest in cited):
