@@ -12,7 +12,7 @@ from engine.agents.detect.mute_reports import MuteReporter
 from engine.agents.detect.symptom_attribution import SymptomAttributor
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
-from engine.consensus.cluster.finding_refs import is_site_subject, machine_subject
+from engine.consensus.cluster.finding_refs import is_site_subject, is_visitors, machine_subject
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
@@ -103,7 +103,7 @@ class IncidentOpener:
         self._over_ms = min(self._over_ms, now.unix_ms)  # The clock may have been set back.
         self.mutes.update(now)
         yield from self._warn(now)
-        waiting, manifest = self._council.open_incidents, self._council.manifest
+        waiting = self._council.open_incidents
         seen = self._anomalies(now)
         # The services are remembered, because anomalies briefly vanish when a claim expires.
         self._awaited |= {it.signal.service for it in seen}
@@ -121,13 +121,13 @@ class IncidentOpener:
         ]
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         taken = self._taken(waiting)
-        subject = (
-            self._subject_for_site(anomalies, taken, now)
-            or detection.incident_subject(anomalies, manifest, taken)
-            or self._subject_for_undo(anomalies, taken)
-            or self._foretold(now, self.attributor.scopes)
-        )
+        subject = self._subject_for(anomalies, taken, now)
+        if self._is_planned(subject, anomalies):
+            # The ledger would ignore this claim, and no other failure would ever get its turn.
+            anomalies = self._apart_from_maintenance(anomalies, now)
+            subject = self._subject_for(anomalies, taken, now)
         if subject is not None:
+            anomalies = _without_other_sites(anomalies, subject)
             subject = self._valid_subject(subject, taken)
         if subject is None or subject in taken:
             self._uneasy_since = None
@@ -151,6 +151,31 @@ class IncidentOpener:
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+
+    def _subject_for(
+        self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
+    ) -> str | None:
+        """Return what the next incident should be about, or None if none is needed."""
+        return (
+            self._subject_for_site(anomalies, taken, now)
+            or detection.incident_subject(anomalies, self._council.manifest, taken)
+            or self._subject_for_undo(anomalies, taken)
+            or self._foretold(now, self.attributor.scopes)
+        )
+
+    def _is_planned(self, subject: str | None, anomalies: Sequence[Anomaly]) -> bool:
+        """Check whether ``subject`` is a service in a maintenance window, or a site of one."""
+        sites = (it.signal for it in anomalies if is_site_subject(it.signal.caller))
+        backends = (it.service for it in sites if it.caller == subject)
+        return any(it in self._council.planned for it in (subject, *backends))
+
+    def _apart_from_maintenance(self, anomalies: Sequence[Anomaly], now: Now) -> list[Anomaly]:
+        """Return the anomalies that cannot be an effect of a service in a maintenance window."""
+        planned = set(self._council.planned)
+        callers = {name for it in planned for name in self._council.manifest.callers_of(it)}
+        down = services_of_failing_sites(self._window, now.unix_ms)
+        excused = planned | (callers - down)
+        return [it for it in anomalies if it.signal.service not in excused]
 
     def _subject_for_site(
         self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
@@ -322,3 +347,12 @@ class IncidentOpener:
             if near and len(voices) > self._council.genesis.f and self._agent in voices:
                 return service
         return None
+
+
+def _without_other_sites(anomalies: list[Anomaly], subject: str) -> list[Anomaly]:
+    """Leave the outages of other sites out of an incident about one site. The first would lead it."""
+    if not is_site_subject(subject):
+        return anomalies
+    return [
+        it for it in anomalies if it.signal.caller == subject or not is_visitors(it.signal.caller)
+    ]

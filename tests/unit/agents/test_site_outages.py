@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.agents.detect.mute_filter import MuteFilter
 from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
@@ -14,6 +15,9 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
+    MaintenanceStarted,
+    MuteKind,
+    MuteStarted,
     SignalId,
     SignalKind,
 )
@@ -25,6 +29,7 @@ from engine.summary.formatting import headline
 from engine.symptoms.site_outages import only_site_of
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
+from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, WEB, WIKI, WORKER, Site
 
 BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.test": PROXY}
@@ -116,6 +121,65 @@ def test_sites_of_one_backend_with_different_causes_have_their_own_incidents(ser
     server.run(120, step_s=2)
     assert open_sites(server) == [[it] for it in sorted(names) if it != recovers]
     assert len(server.incidents) == 3
+
+
+def test_sites_that_are_reported_together_each_get_the_incident_with_their_name(server):
+    fail(server, "shop.test", 500)
+    fail(server, "admin.test", 500, WEB, outage_of="admin.test")
+    server.run(40)
+
+    summaries = (build_summary(it, server.council) for it in server.incidents)
+    assert {it.subject: failing_sites(it.findings) for it in summaries} == {
+        WEB: ["shop.test"],
+        "site:admin.test": ["admin.test"],
+    }
+
+
+@pytest.mark.parametrize("muted", ["shop.test", "admin.test"])
+def test_a_mute_silences_only_its_sites_incident_at_a_shared_backend(server, muted):
+    fail(server, "shop.test", 500)
+    server.run(30)
+    fail(server, "admin.test", 500, WEB, outage_of="admin.test")
+    server.run(30)
+    target = MuteKind.SITE.target(muted)
+    server.harness.say(OPERATOR, MuteStarted(server.harness.command(), target, 0))
+    server.run(2)
+
+    mutes = MuteFilter(server.council, server.windows[0], server.now_ms)
+    expected = [target if it == muted else "" for it in ("shop.test", "admin.test")]
+    assert [mutes.of_incident(it) for it in server.incidents] == expected
+
+
+def start_maintenance(server):
+    """Take ``web`` out of service, so that its two sites are down."""
+    until_ms = 2 * server.now_ms
+    server.harness.say(OPERATOR, MaintenanceStarted(server.harness.command(), (WEB,), until_ms))
+    fail(server, "shop.test", 500)
+    fail(server, "admin.test", 500, WEB, outage_of="admin.test")
+    server.run(20)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+@pytest.mark.parametrize(("name", "status"), [("wiki.test", 500), ("files.test", 403)])
+def test_maintenance_of_one_backend_hides_no_other_sites_outage(server, name, status, is_stopped):
+    start_maintenance(server)
+    if is_stopped:
+        server.kill(WEB)
+        server.run(10)
+    assert not server.incidents
+
+    fail(server, name, status)
+    server.run(40)
+    paging = (it for it in server.incidents if server.council.worked_on(it) is None)
+    assert [it.subject for it in paging] == [BACKENDS[name]]
+
+
+def test_maintenance_of_a_sites_backend_hides_no_crash_of_another_service(server):
+    start_maintenance(server)
+    server.kill(WORKER)
+    server.run(30)
+
+    assert [it.subject for it in server.incidents] == [WORKER]
 
 
 def test_an_incident_without_citations_does_not_show_the_site_of_another(server):
