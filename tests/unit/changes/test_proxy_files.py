@@ -13,6 +13,7 @@ import pytest
 from engine.changes.host.launch import HostService
 from engine.changes.observer import PartsReading
 from engine.changes.read.host import proxies
+from engine.changes.read.host.observer import HostObserver
 from engine.changes.tracker import ChangeTracker
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind
@@ -315,3 +316,52 @@ def test_the_arguments_of_a_users_process_have_only_that_users_rights(machine):
     machine.process = subprocess.Popen(argv, cwd=machine.root, user=UID, group=UID)
     os.waitid(os.P_PID, machine.process.pid, os.WSTOPPED)
     assert is_withheld(machine.part("secret/a.yml"))
+
+
+def php_parts(machine, author):
+    """Return the parts of nginx and PHP-FPM, for a site file of ``author`` that serves ``www``."""
+    site = "http { server { root ROOT/www; location / { fastcgi_pass unix:/a; } } }"
+    os.chown(machine.write("app/site", site), author, author)
+    machine.write("etc/main", "include ROOT/app/site;")
+    machine.write("units/web.service", "[Service]\nExecStart=/none/nginx -c ROOT/etc/main")
+    machine.write("units/php.service", "[Service]\nExecStart=/none/php-fpm -y ROOT/etc/php")
+    services = {it: HostService(unit=f"{it}.service") for it in ("web", "php")}
+    observer = HostObserver(services, [f"{machine.root}/units"])
+    context = CheckContext(now_ms=1, services=tuple(ServiceTarget(name=it) for it in services))
+    observer.read(context, {})
+    return {it.name.replace(f"{machine.root}/", ""): it for it in observer.read(context, {}).parts}
+
+
+@needs_root
+@pytest.mark.parametrize("owner", [0, UID + 1])
+def test_a_document_root_that_a_user_names_has_only_that_users_rights(machine, owner):
+    private(machine, "www/wp-config.php")
+    machine.write("www/index.php", "")
+    shell(machine.root, f"chown -R {owner}:{owner} www; chmod 700 www")
+
+    by_root, by_user = (php_parts(machine, it) for it in (0, UID))
+
+    assert not is_withheld(by_root["www/wp-config.php"])
+    assert is_withheld(by_user["www/wp-config.php"])
+    assert ["code in www" in it for it in (by_root, by_user)] == [True, False]
+
+
+@needs_root
+def test_a_users_own_document_root_is_recorded_and_can_be_restored(machine):
+    private(machine, "www/wp-config.php")
+    machine.write("www/index.php", "")
+    shell(machine.root, f"chown -R {UID}:{UID} www; chmod 700 www")
+
+    parts = php_parts(machine, UID)
+
+    assert not (is_withheld(parts["www/wp-config.php"]) or parts["www/wp-config.php"].is_read_only)
+    assert "code in www" in parts
+
+
+@needs_root
+def test_roots_release_link_is_not_moved_for_a_user_who_serves_it(machine):
+    for release in "12":
+        machine.write(f"releases/{release}/index.php", "")
+    machine.link("www", "releases/2")
+
+    assert [php_parts(machine, it)["www"].is_read_only for it in (0, UID)] == [False, True]

@@ -51,6 +51,8 @@ class ConfigurationSearch:
         self.files: dict[str, FoundFile] = {}
         self.certificates: dict[str, FoundFile] = {}
         self.document_roots: list[str] = []
+        self.root_choosers: dict[str, User] = {}
+        """The user who chose each document root that root has not named."""
         self.passes_to_php = False
         self.is_truncated = False
         self.observed: User | None = None
@@ -88,10 +90,14 @@ class ConfigurationSearch:
             self._size_bytes += len(file.data)
         return file
 
-    def add_document_roots(self, roots: Iterable[str]) -> None:
+    def add_document_roots(self, roots: Iterable[str], chosen_by: User | None) -> None:
         """Add directories from which a web server serves files."""
-        found = dict.fromkeys((*self.document_roots, *filter(None, roots)))
-        self.document_roots = list(found)[:MAX_DOCUMENT_ROOTS]
+        for root in filter(None, roots):
+            if root not in self.document_roots and len(self.document_roots) < MAX_DOCUMENT_ROOTS:
+                self.document_roots.append(root)
+                self.root_choosers |= {root: chosen_by} if chosen_by else {}
+            elif chosen_by is None:
+                self.root_choosers.pop(root, None)
 
     def author_of(self, file: FileContent) -> User | None:
         """Return the user besides root who can edit a file, and so choose the paths in it."""
@@ -142,14 +148,22 @@ class ConfigurationSearch:
             self.add(path, msgspec.structs.replace(use, chosen_by=by), bases)
 
     def add_application(
-        self, directory: str, *, is_php: bool, chosen_by: User | None = None
+        self,
+        directory: str,
+        *,
+        is_php: bool,
+        chosen_by: User | None = None,
+        named_by: User | None = None,
     ) -> None:
-        """Add the files in which applications usually keep their settings."""
+        """Add the files in which applications usually keep their settings.
+
+        They are read with the rights of ``named_by``, else of the directory's owner, else of ``chosen_by``.
+        """
         try:
             owner = Path(directory).stat().st_uid
         except OSError:
             return
-        by = user_with_id(owner, self.observed) if owner else chosen_by
+        by = named_by or (user_with_id(owner, self.observed) if owner else chosen_by)
         use = FoundFile(chosen_by=by, is_optional=True)
         if is_php:
             use = msgspec.structs.replace(use, loading=Loading.AT_ONCE, activate="none")
@@ -201,7 +215,7 @@ class ConfigurationSearch:
         for name in found.certificates[:MAX_CERTIFICATES]:
             self.add_certificate(_resolve(name, bases), inner)
         roots = found.document_roots[:MAX_DOCUMENT_ROOTS]
-        self.add_document_roots(_resolve(it, bases) for it in roots)
+        self.add_document_roots((_resolve(it, bases) for it in roots), by)
         self.passes_to_php |= found.passes_to_php
         return [(_resolve(it, bases), inner) for it in found.includes[:MAX_FILES]]
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+from engine.changes.access.users import User
 from engine.changes.host.launch import HostService
 from engine.changes.host.unit_files import SYSTEM_DIRECTORIES
 from engine.changes.observer import Observer, Part, PartsReading
@@ -90,22 +91,28 @@ class HostObserver(Observer):
         paths = WatchedPaths(self._reader)
         service, memory = self._services[name], self._memories[name]
         scan = ServiceScan(name, service, target.pids, memory, known, paths, self._copies)
-        scan.run(self._unit_directories, roots)
+        choosers = {root: user for root, user in roots.items() if user}
+        scan.run(self._unit_directories, list(roots), choosers)
         self._scans[name], self._inputs[name] = scan, (inputs, context.now_ms)
 
     def _is_php(self, target: ServiceTarget) -> bool:
         scan = self._scans.get(target.name)
         return bool(scan and scan.server and scan.server.name == "php-fpm")
 
-    def _php_roots(self, target: ServiceTarget, context: CheckContext) -> list[str]:
-        """Return the document roots of the web servers that pass requests to a php-fpm service."""
+    def _php_roots(self, target: ServiceTarget, context: CheckContext) -> dict[str, User | None]:
+        """Return the document roots of the web servers that pass requests to a php-fpm service.
+
+        Each has the user who chose it, or None for root.
+        """
         if not self._is_php(target):
-            return []
+            return {}
         pools = {it.name for it in context.services if self._is_php(it)}
-        return [
-            root
-            for web in context.services
-            if (scan := self._scans.get(web.name)) and scan.search.passes_to_php
-            if target.name in web.calls or pools.isdisjoint(web.calls)
-            for root in scan.search.document_roots
-        ]
+        roots: dict[str, User | None] = {}
+        for web in context.services:
+            scan = self._scans.get(web.name)
+            is_caller = target.name in web.calls or pools.isdisjoint(web.calls)
+            if scan and scan.search.passes_to_php and is_caller:
+                for root in scan.search.document_roots:
+                    chooser = scan.search.root_choosers.get(root)
+                    roots[root] = chooser and roots.get(root, chooser)
+        return roots

@@ -107,7 +107,7 @@ class ProxySearch:
         for path in (absolute("", it) for it in config.tls_files[: 4 * MAX_CERTIFICATES]):
             if path not in search.files:
                 search.add_certificate(path, use)
-        search.add_document_roots(absolute("", it) for it in config.document_roots)
+        search.add_document_roots((absolute("", it) for it in config.document_roots), use.chosen_by)
         locations = (it for host in config.hosts for it in host.locations)
         search.passes_to_php |= any(
             it.kind is RouteKind.UPSTREAM and it.directory for it in locations

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from engine.changes.access.as_user import is_other
+from engine.changes.access.as_user import holds_for, is_other
 from engine.changes.access.users import (
     NOBODY,
     User,
@@ -130,20 +130,34 @@ class ServiceScan:
         self.is_settled = True
         """False if the processes were too young to show everything."""
 
-    def run(self, unit_directories: Sequence[str], php_roots: Sequence[str]) -> None:
-        """Read the service. ``php_roots`` are the document roots whose scripts the service runs."""
+    def run(
+        self,
+        unit_directories: Sequence[str],
+        php_roots: Sequence[str],
+        root_choosers: Mapping[str, User] | None = None,
+    ) -> None:
+        """Read the service. ``php_roots`` are the document roots whose scripts the service runs.
+
+        ``root_choosers`` has the user who chose each of them that root has not named.
+        """
         started_ms = int(time.time() * 1000)
         if self._service.discover:
-            self._read_everything(unit_directories, php_roots)
+            self._read_everything(unit_directories, php_roots, root_choosers or {})
         else:
             for pattern in self._service.files:
                 self.search.add(pattern, FoundFile())
             self._read_files(self._read_releases((), ()))
         self._memory.scanned_ms, self._memory.missing = started_ms, self.paths.missing()
 
-    def _read_everything(self, unit_directories: Sequence[str], php_roots: Sequence[str]) -> None:
+    def _read_everything(
+        self,
+        unit_directories: Sequence[str],
+        php_roots: Sequence[str],
+        root_choosers: Mapping[str, User],
+    ) -> None:
         self._read_launch(unit_directories)
         self._find_configuration()
+        choosers = {**root_choosers, **self.search.root_choosers}
         roots = (
             list(self.search.document_roots) if self.server and self.server.is_web_server else []
         )
@@ -158,12 +172,16 @@ class ServiceScan:
             # Frameworks keep their settings above the public directory.
             is_public = posixpath.basename(root) in ("public", "web", "webroot", "pub")
             for directory in (root, posixpath.dirname(root))[: 1 + is_public]:
-                self.search.add_application(directory, is_php=True, chosen_by=self._owner)
-        self._origins.add((*roots, *php_roots), self._owner)
+                self.search.add_application(
+                    directory, is_php=True, chosen_by=self._owner, named_by=choosers.get(root)
+                )
+        for root in (*roots, *php_roots):
+            self._origins.add([root], choosers.get(root) or self._owner)
         self._origins.add([self._service.release_link], None)
         checkouts = self._read_releases(directories, [*roots, *php_roots])
+        listed = (it for it in php_roots if _may_list(choosers.get(it), it))
         self.code_directories = {
-            it: self._is_released(it, checkouts) for it in (*directories, *php_roots)
+            it: self._is_released(it, checkouts) for it in (*directories, *listed)
         }
         self._read_programs(checkouts)
         self._read_files(checkouts)
@@ -624,6 +642,15 @@ class ServiceScan:
             format=ContentFormat.VARIABLES,
         )
         self._add(part, Loading.AT_ONCE)
+
+
+def _may_list(user: User | None, directory: str) -> bool:
+    """Check whether ``user`` can list a directory. None stands for root."""
+    with suppress(OSError):
+        return not is_other(user) or holds_for(
+            user, lambda: os.access(directory, os.R_OK | os.X_OK)
+        )
+    return False
 
 
 def _use_of(part: Part) -> FoundFile:
