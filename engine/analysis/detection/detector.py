@@ -93,12 +93,14 @@ class AnomalyDetector:
         self._taken_s: dict[Signal, float] = {}
         """Timestamp of the last accepted sample of each signal."""
         self._overflowed = 0
-        self.follow(services, calls)
-
-    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Make the detector monitor the given services from now on, and reset its metric baselines."""
         self._services = frozenset(services)
         self._metrics = MetricGroups(services, calls, self._step_s)
+
+    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
+        """Make the detector monitor the given services from now on. Those that remain keep their baselines."""
+        self._services = frozenset(services)
+        self._taken_s = {it: at_s for it, at_s in self._taken_s.items() if it[0] in self._services}
+        self._metrics.follow(services, calls)
 
     @property
     def dropped(self) -> int:

@@ -5,6 +5,7 @@ look healthy although nothing has changed. A confirmed anomaly is therefore comp
 metric's value at confirmation.
 """
 
+from collections.abc import Container
 from typing import NamedTuple
 
 from engine.analysis.detection.bursts import MAX_BURST_BINS
@@ -64,9 +65,9 @@ class LatchedAnomalies:
         else:
             self._levels[signal] = level._replace(heard_s=point.t, believed=believed)
 
-    def forget(self) -> None:
-        """Release all latched anomalies."""
-        self._levels.clear()
+    def forget(self, keep: Container[str] = ()) -> None:
+        """Release all latched anomalies, except those of the services in ``keep``."""
+        self._levels = {signal: it for signal, it in self._levels.items() if signal[0] in keep}
 
     def hold(self, sign: DetectedAnomaly, now_s: float) -> None:
         """Keep a newly confirmed metric anomaly active ("latched") until the metric improves."""

@@ -97,10 +97,12 @@ class LiveDetector:
         self._detector.take(record, times)
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Make the detector monitor the given services from now on, and reset its metric state."""
+        """Make the detector monitor the given services from now on. Those that remain keep their state."""
         self._detector.follow(services, calls)
-        self._metrics.clear()
-        self._held.forget()
+        names = frozenset(services)
+        for group, scores in self._metrics.items():
+            self._metrics[group] = {key: it for key, it in scores.items() if key[0] in names}
+        self._held.forget(keep=names)
         self._looked_s = float("-inf")
 
     def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:

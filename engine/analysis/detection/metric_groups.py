@@ -51,6 +51,14 @@ class MetricGroups:
         self.dropped = 0
         """Number of samples dropped because of ``MAX_GROUP_SIGNALS`` or because the queue was full."""
 
+    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
+        """Score the given services from now on. Those that remain keep their group and baselines."""
+        self._services, self._calls = dict.fromkeys(services), tuple(calls)
+        self._group_of = {name: it for name, it in self._group_of.items() if name in self._services}
+        for group in self._groups:
+            group.signals = {it for it in group.signals if it[0] in self._services}
+            group.crowd.follow(services, self._calls)
+
     def add(self, at_s: float, signal: Signal, value: float) -> None:
         """Queue one metric sample for outlier scoring."""
         self._gathering.add(at_s, signal, value)

@@ -80,25 +80,38 @@ class MultivariateDetector:
     """
 
     def __init__(self, services: Sequence[str], calls: Iterable[tuple[str, str]] = ()) -> None:
+        self._services: tuple[str, ...] = ()
+        self._signals: dict[Signal, int] = {}
+        self._values: Floats = np.full((BASELINE_STEPS + BASELINE_DELAY_STEPS, 0), np.nan)
+        self._nats: Floats = np.zeros(0)
+        self._lasted: NDArray[np.int64] = np.zeros(0, dtype=np.int64)
+        self.steps = 0
+        self.follow(services, calls)
+
+    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
+        """Monitor the given services from now on. Those that remain keep their baselines and scores."""
+        nats = dict(zip(self._services, self._nats.tolist(), strict=True))
+        lasted = dict(zip(self._services, self._lasted.tolist(), strict=True))
         self._services = tuple(services)
         self._places = {name: place for place, name in enumerate(self._services)}
+        self._nats = np.array([nats.get(it, 0.0) for it in services], dtype=np.float64)
+        self._lasted = np.array([lasted.get(it, 0) for it in services], dtype=np.int64)
         callees: dict[str, set[str]] = {}
         for caller, callee in calls:
             callees.setdefault(caller, set()).add(callee)
         self._views = MetricAttributor(
             services, {name: frozenset(below) for name, below in callees.items()}
         )
-        self._signals: dict[Signal, int] = {}
+        kept = {it: column for it, column in self._signals.items() if it[0] in self._places}
+        past = self._values[:, list(kept.values())]
+        self._signals, self._values = {}, self._values[:, :0]
         self._names: list[str] = []
         self._seen: list[MetricAttribution] = []
         self._families: dict[str, int] = {}
-        self._values: Floats = np.full((BASELINE_STEPS + BASELINE_DELAY_STEPS, 0), np.nan)
         self._told = np.zeros(0, dtype=bool)
         """Mask of the signals that were present in the latest row."""
-        self._nats = np.zeros(len(self._services))
-        self._lasted = np.zeros(len(self._services), dtype=np.int64)
-        self.steps = 0
-        self._sort()
+        self._meet(list(kept))
+        self._values[:] = past
 
     def step(self, row: Mapping[Signal, float]) -> list[ServiceOutlier]:
         """Score the metric samples of one interval and return the outlying services, worst first.

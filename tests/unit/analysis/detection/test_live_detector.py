@@ -142,3 +142,19 @@ def test_an_anomaly_stays_active_until_it_eases_even_if_the_baseline_adapts() ->
 
     assert set(range(70, 130)) <= set(steps)
     assert steps[-1] <= 131
+
+
+@pytest.mark.parametrize("changes_at", [59, 75])
+def test_a_change_of_the_fleet_keeps_the_baselines_of_the_other_services(changes_at: int) -> None:
+    watch, rng, names, confirmed = LiveDetector(NAMES, ()), random.Random(1), NAMES, {}
+    for step in range(90):
+        if step == changes_at:
+            watch.follow(names := [*NAMES[1:], "new"], ())
+        for name in names:
+            point = ordinary(rng, name, step)
+            factor = 10.0 if name in ("s0", "s2") and step >= 60 else 1.0
+            watch.take(MetricPoint(point.t, name, point.metric, point.value * factor))
+        signs = watch.standing(step * STEP_S + 1)
+        confirmed[step] = {it.service for it in signs if it.likelihood >= BELIEVED}
+
+    assert [confirmed[it] for it in range(75, 90)] == [{"s2"}] * 15
