@@ -119,6 +119,7 @@ class HostDifferences:
         return (
             {it for it in references.configured if it[1] in missing},
             {it for it in references.observed if it[1] in missing},
+            references.proxies & missing,
             [it.name for it in self._ad_hoc if _is_called(it, references)],
         )
 
@@ -237,13 +238,14 @@ def _needed(
     """Return the missing services whose absence is an outage. Without a map, that is every process."""
     resources = with_discovered_workloads(settings, fleet).resources
     bindings = {str(it.service): resources.get(it.service) for it in missing}
+    ended = {name for name, it in bindings.items() if isinstance(it, UnmanagedProcess)}
     if references is None:
-        return {name for name, it in bindings.items() if isinstance(it, UnmanagedProcess)}
+        return ended
     # A crash or a failed deployment is enough to make a process or a plain container vanish.
     deleted = [
         name for name, it in bindings.items() if not isinstance(it, UnmanagedProcess | Docker)
     ]
-    return references.needed(bindings, deleted=deleted)
+    return references.needed(bindings, deleted=deleted, ended=ended)
 
 
 def _has_port_of(new: AddedWorkload, old: RemovedWorkload, fleet: Manifest, scan: HostScan) -> bool:

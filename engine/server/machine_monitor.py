@@ -54,7 +54,9 @@ class MachineMonitor:
 
     def _is_unused(self, service: str) -> bool:
         references = self.references
-        return references is not None and not references.needed({service}, deleted=())
+        return references is not None and not references.needed(
+            {service}, deleted=(), ended={service}
+        )
 
     def _map_collector(self) -> MapCollector | None:
         found = self._checks.collector(MapCollector.name) if self._checks else None

@@ -461,6 +461,7 @@ async def test_a_process_in_a_terminal_joins_late_unless_a_service_calls_it(host
         *((it, References(configured=WEB_TO_CHAT)) for it in (CHAT, CONTAINER, UNIT)),
         *((it, References(observed=WEB_TO_CHAT)) for it in (CHAT, CONTAINER)),
         (CHAT, None),
+        (CHAT, References(proxies=frozenset({"chat"}))),
     ],
 )
 async def test_a_service_that_vanishes_stays_until_nothing_uses_it(host, resource, references):
