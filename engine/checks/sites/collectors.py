@@ -25,6 +25,7 @@ from engine.checks.sites.findings import (
     failing_page,
     port_finding,
     removal_findings,
+    retired_sites,
     site_finding,
     site_health,
 )
@@ -135,7 +136,9 @@ class SiteCollector(Collector):
         self._targets = {it.key: it for pages in self._pages.values() for it in pages}
         self._targets |= {it.key: it for it in ports}
         memory.follow(self._targets, context.now_ms)
+        services = {it.name for it in context.services}
         for site in self._pages:
+            memory.backends[site.name] = tuple(it for it in site.callees if it in services)
             # Another name or path must not turn an outage into a problem that was always there.
             earlier = [memory.worked.pop(it, 0) for it in (site.name, *site.host_names)]
             histories = [it for _, it in self._histories(site)]
@@ -275,9 +278,9 @@ class SiteCollector(Collector):
                 if it.result
             ]
         )
-        yield from removal_findings(
-            self._memory.worked, {it.name for it in self._pages}, context.now_ms
-        )
+        expected = {it.name for it in self._pages}
+        expected.update(retired_sites(self._memory, pids, context.now_ms))
+        yield from removal_findings(self._memory.worked, expected, context.now_ms)
         for key, target in self._targets.items():
             history = self._memory.probes[key]
             if (

@@ -5,13 +5,15 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
-from engine.checks.sites.history import ProbeHistory, ProbeResult
+from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site
 
 REMOVED_AFTER_MS, REMOVED_UNTIL_MS = 30_000, 86_400_000
+BACKEND_LEAVES_MS = 120_000
+"""How long a removed site's warning waits for its stopped backends to leave the fleet."""
 Page = tuple[PageTarget, ProbeHistory]
 
 
@@ -46,6 +48,17 @@ def removal_findings(
                 summary=f"{name} is no longer in the configuration of a monitored proxy, and is no longer probed.",
                 site=name,
             )
+
+
+def retired_sites(
+    memory: ProbeMemory, pids: Mapping[str, Sequence[int]], now_ms: int
+) -> Iterator[str]:
+    """Yield the sites whose backends have left the fleet or may be leaving, which has its own notice."""
+    for name, backends in memory.backends.items():
+        remaining = [pids[it] for it in backends if it in pids]
+        is_recent = now_ms - memory.worked.get(name, 0) < BACKEND_LEAVES_MS
+        if backends and (not remaining or (is_recent and not any(remaining))):
+            yield name
 
 
 def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:

@@ -128,6 +128,8 @@ class ProbeMemory(msgspec.Struct, omit_defaults=True):
     uptime: dict[str, Uptime] = {}
     worked: dict[str, int] = {}
     """For each site that has worked, when it was last on the map."""
+    backends: dict[str, tuple[str, ...]] = {}
+    """For each site, the monitored services to which the proxy passed its requests."""
 
     def follow(self, keys: Collection[str], now_ms: int) -> None:
         """Keep a history for each of ``keys``, and for a while for those that have left the map."""
@@ -140,3 +142,4 @@ class ProbeMemory(msgspec.Struct, omit_defaults=True):
         self.probes = dict(kept) | {it: self.probes.get(it) or ProbeHistory() for it in keys}
         names = (it for it in self.worked.items() if now_ms - it[1] < DEPARTED_KEPT_MS)
         self.worked = dict(sorted(names, key=lambda it: -it[1])[: len(keys) + MAX_DEPARTED])
+        self.backends = {name: it for name, it in self.backends.items() if name in self.worked}

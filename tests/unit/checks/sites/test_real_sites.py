@@ -216,6 +216,24 @@ def test_a_new_redirect_loop_is_an_outage(server):
     assert "a redirect loop" in wait_until(server.critical)[0].summary
 
 
+@pytest.mark.parametrize("has_left", [False, True])
+def test_a_site_that_leaves_with_its_backend_is_no_warning(server, has_left):
+    def removals(ms):
+        server.step(ms)
+        return [it.site for it in server.result.findings if it.check == "site.removed"]
+
+    conf = server.directory / "conf"
+    conf.write_text("".join(it for it in conf.read_text().splitlines(True) if "app.test" not in it))
+    server.stop("app")
+    wait_until(lambda: "app.test" not in server.step(1_000))
+    assert removals(40_000) == []  # An ended process leaves the fleet only after half a minute.
+
+    if has_left:
+        del server.processes["app"]
+    server.restart_monitor()
+    assert removals(300_000) == ([] if has_left else ["app.test"])
+
+
 def test_a_site_that_leaves_the_configuration_is_a_warning(server):
     conf = server.directory / "conf"
     conf.write_text(conf.read_text().replace("server_name files.test;", ""))
