@@ -354,7 +354,8 @@ def test_a_users_own_document_root_is_recorded_and_can_be_restored(machine):
 
     parts = php_parts(machine, UID)
 
-    assert not (is_withheld(parts["www/wp-config.php"]) or parts["www/wp-config.php"].is_read_only)
+    assert not is_withheld(parts["www/wp-config.php"])
+    assert not parts["www/wp-config.php"].is_read_only
     assert "code in www" in parts
 
 
