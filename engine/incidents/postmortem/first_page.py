@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
+from engine.consensus.cluster.finding_refs import SITE_SUBJECT_PREFIX, is_site_subject
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
@@ -96,6 +97,8 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     if felt.is_probe_only:
         return "Users of the probed URL; the share of user requests that failed is unknown."
     is_measured = felt.is_counted or felt.permille >= MIN_IMPACT_PERMILLE
+    if is_site_subject(account.subject) and not is_measured:
+        return f"Users of {account.subject.removeprefix(SITE_SUBJECT_PREFIX)}."
     if EXTERNAL_CALLER in (felt.subject, account.subject):
         if not is_measured:
             return "Users: the probe of the user-facing URL failed."

@@ -107,6 +107,16 @@ def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> 
     assert "same time: payments crashed" in text
 
 
+def test_an_incident_about_a_site_affects_that_sites_users(tmp_path: Path) -> None:
+    harness = ClusterHarness(probe=False)
+    key = passing(harness, "site:admin.test")
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
+    told = past.postmortem(key)
+    past.close()
+
+    assert "Users of admin.test." in render_postmortem(told, DocumentFormat.TEXT, UTC)
+
+
 def test_the_probe_results_are_drawn() -> None:
     def at(at_ms: int, errors: float, health: Health) -> ScreenState:
         row = LinkRow("users", "nginx", 0.0, errors, 0.0, health=health)
