@@ -8,11 +8,12 @@ from engine.changes.verdicts.outages import outage_periods
 from engine.changes.verdicts.periods import extended, merged
 from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvidence
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
+from engine.checks.sites.outages import OWN_STATUSES
 from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
-from engine.symptoms.site_outages import OWN_STATUSES, services_behind
+from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
