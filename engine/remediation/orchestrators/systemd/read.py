@@ -6,6 +6,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
 from engine.core.procfs.read import ticks_per_second
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.accounts import account_of, may_report
@@ -16,13 +17,17 @@ from engine.remediation.orchestrators.systemd.cgroups import main_processes, pro
 from engine.remediation.orchestrators.systemd.state import (
     DEACTIVATED_MESSAGE_ID,
     EXITED_MESSAGE_ID,
+    FAILED_MESSAGE_ID,
     PROPERTIES,
     STOPPING_MESSAGE_ID,
     ended_by_itself,
     has_ended_cleanly,
+    has_runtime_limit,
     is_trigger_down,
     last_exit_in,
+    reached_runtime_limit,
     state_from_systemd,
+    timed_out_invocation,
     triggers_of,
     units_in,
 )
@@ -43,6 +48,8 @@ class UnitReader:
         """For each unit, its invocation ID and how the previous invocation exited."""
         self._announced: dict[str, tuple[str, bool]] = {}
         """For each unit, its last invocation ID and whether that exited without a stop request."""
+        self._planned: dict[str, tuple[tuple[str, bool], bool]] = {}
+        """For each unit, its invocation ID with whether it runs, and whether the last exit was planned."""
 
     async def look(
         self, bindings: Mapping[str, Systemd]
@@ -66,7 +73,10 @@ class UnitReader:
             try:
                 seen = state_from_systemd(binding.unit, properties, booted_ms, down)
                 seen = _with_processes(binding, properties, seen, booted_ms)
-                found[service] = await self._complete(binding, seen)
+                seen = await self._complete(binding, seen)
+                if has_runtime_limit(properties):
+                    seen = await self._with_planned_exit(binding, seen)
+                found[service] = seen
             except StateUnavailableError as error:
                 found[service] = error
         return found
@@ -86,6 +96,24 @@ class UnitReader:
             last_exit=await self._last_exit(binding, seen),
             on_purpose=by_hand,
         )
+
+    async def _with_planned_exit(self, binding: Systemd, seen: ObservedState) -> ObservedState:
+        """Count an exit at ``RuntimeMaxSec`` as clean if systemd starts the unit again."""
+        is_waiting = not seen.alive and seen.phase is OrchestratorPhase.RETRYING
+        if not (is_waiting or (seen.alive and seen.restarts)):
+            return seen
+        state, is_planned = self._planned.get(binding.unit, (("", False), False))
+        if state != (seen.run, seen.alive):
+            ids = (FAILED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID)
+            run = timed_out_invocation(await _journal(binding, 1, *ids))
+            field = "USER_INVOCATION_ID" if binding.user else "INVOCATION_ID"
+            journal = await _journal(binding, 20, f"{field}={run}") if run else ""
+            is_planned = reached_runtime_limit(journal)
+            self._planned[binding.unit] = ((seen.run, seen.alive), is_planned)
+        if not is_planned:
+            return seen
+        seen = replace(seen, last_exit=CLEAN_EXIT)
+        return replace(seen, exit=CLEAN_EXIT, phase=OrchestratorPhase.ENDED) if is_waiting else seen
 
     async def _last_exit(self, binding: Systemd, seen: ObservedState) -> str:
         if not seen.restarts:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 
 import msgspec
 
-from engine.core.lifecycle import CLEAN_EXIT, ON_DEMAND, OrchestratorPhase
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 
 PROPERTIES = (
@@ -27,6 +27,7 @@ PROPERTIES = (
     "UnitFileState",
     "ControlGroup",
     "SourcePath",
+    "RuntimeMaxUSec",
 )
 EXITED_MESSAGE_ID = "98e322203f7a4ed290d09fe03c09fe15"
 """The journal's language-independent message ID for an unsuccessful exit of the main process."""
@@ -34,6 +35,8 @@ DEACTIVATED_MESSAGE_ID = "7ad2d189f7e94e70a38c781354912448"
 """The journal's message ID for "deactivated successfully"."""
 STOPPING_MESSAGE_ID = "de5b426a63be47a7b6ac3eaac82e2f6f"
 """The journal's message ID for "stopping", which is logged only after a stop request."""
+FAILED_MESSAGE_ID = "d9b373ed55a64feb8242e02dbe79a49c"
+"""The journal's message ID for "failed with result"."""
 _UP = {"active", "reloading", "refreshing"}
 _ENDED = {"exited": "code", "killed": "signal", "dumped": "signal"}
 _CODES = {"1": "code", "2": "signal", "3": "signal"}
@@ -118,7 +121,33 @@ def state_from_systemd(
         return msgspec.structs.replace(
             look, exit=ON_DEMAND, on_purpose=False, phase=OrchestratorPhase.ENDED
         )
+    if has_ended_cleanly(shown) and _is_timed(shown) and not (look.run or started_us):
+        return msgspec.structs.replace(look, exit=NOT_RUN_YET, on_purpose=False)
     return look
+
+
+def _is_timed(shown: Mapping[str, str]) -> bool:
+    return any(it.endswith(".timer") for it in shown.get("TriggeredBy", "").split())
+
+
+def has_runtime_limit(shown: Mapping[str, str]) -> bool:
+    """Check whether systemd ends each run of a unit after a set time (``RuntimeMaxSec``)."""
+    return shown.get("RuntimeMaxUSec", "infinity") != "infinity"
+
+
+def timed_out_invocation(journal: str) -> str:
+    """Return the invocation ID of the latest entry of the journal if that reports a timeout, or ""."""
+    latest = next(reversed(_entries(journal)), {})
+    run = latest.get("INVOCATION_ID") or latest.get("USER_INVOCATION_ID") or ""
+    return str(run) if latest.get("UNIT_RESULT") == "timeout" else ""
+
+
+def reached_runtime_limit(journal: str) -> bool:
+    """Check whether the journal of one invocation shows that it was ended by ``RuntimeMaxSec``.
+
+    The result is ``timeout`` also for a start or a stop that hangs, and this entry has no message ID.
+    """
+    return any("reached runtime time limit" in str(it.get("MESSAGE")) for it in _entries(journal))
 
 
 def _phase(shown: Mapping[str, str], *, alive: bool) -> OrchestratorPhase:
@@ -133,8 +162,7 @@ def _phase(shown: Mapping[str, str], *, alive: bool) -> OrchestratorPhase:
     is_clean = returned == ("success", "1", "0")
     if is_clean and (state == "activating" or shown.get("Type") not in _SERVERS):
         return OrchestratorPhase.ENDED
-    is_timed = any(it.endswith(".timer") for it in shown.get("TriggeredBy", "").split())
-    if is_timed and has_ended_cleanly(shown):
+    if _is_timed(shown) and has_ended_cleanly(shown):
         return OrchestratorPhase.ENDED
     return OrchestratorPhase.RETRYING if state == "activating" else OrchestratorPhase.NONE
 

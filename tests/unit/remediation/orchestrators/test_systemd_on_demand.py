@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.core.lifecycle import ON_DEMAND, OrchestratorPhase
+from engine.core.lifecycle import NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.orchestrators.systemd.state import state_from_systemd
 
@@ -63,3 +63,10 @@ def test_a_unit_without_a_main_process_yet_is_starting(step: str) -> None:
         look(ActiveState="activating", SubState=step, ExecMainCode="0").phase
         is OrchestratorPhase.STARTING
     )
+
+
+def test_a_job_that_waits_for_its_first_run_was_not_stopped() -> None:
+    never = {"InvocationID": "", "ExecMainCode": "0", "ExecMainStartTimestampMonotonic": "0"}
+    seen = look(TriggeredBy="api.timer", Type="oneshot", **never)
+    assert (seen.phase, seen.exit, seen.on_purpose) == (OrchestratorPhase.ENDED, NOT_RUN_YET, False)
+    assert look(Type="oneshot", **never).on_purpose

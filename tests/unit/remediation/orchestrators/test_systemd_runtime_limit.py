@@ -1,0 +1,57 @@
+"""A restart at ``RuntimeMaxSec`` is planned, although systemd records it as a timeout."""
+
+import asyncio
+import json
+
+import pytest
+
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.remediation.orchestrators.systemd.read import UnitReader
+from engine.remediation.orchestrators.systemd.state import FAILED_MESSAGE_ID
+
+LIMIT = {"INVOCATION_ID": "a", "MESSAGE": "api: Service reached runtime time limit. Stopping."}
+HUNG = {"INVOCATION_ID": "b", "MESSAGE": "api: start operation timed out. Terminating."}
+WAITING = {"ActiveState": "activating", "SubState": "auto-restart", "Result": "timeout"}
+RUNNING = {"ActiveState": "active", "MainPID": "7", "NRestarts": "1"}
+
+
+def failure(run, result="timeout"):
+    return {"INVOCATION_ID": run, "MESSAGE_ID": FAILED_MESSAGE_ID, "UNIT_RESULT": result}
+
+
+@pytest.fixture
+def look(monkeypatch):
+    def look(properties, journal):
+        async def tool_stdout(argv, mend=""):
+            if argv[0] != "journalctl":
+                shown = {"InvocationID": "c", "RuntimeMaxUSec": "1h", **properties}
+                return "\n".join(f"{key}={value}" for key, value in shown.items())
+            filters = [it.split("=", 1) for it in argv[1:] if it[0] != "-"]
+            lines = next(int(it.split("=")[1]) for it in argv if it.startswith("--lines"))
+            found = [it for it in journal if any(it.get(key) == value for key, value in filters)]
+            return "\n".join(map(json.dumps, found[-lines:]))
+
+        monkeypatch.setattr(tools, "tool_stdout", tool_stdout)
+        return asyncio.run(UnitReader().look({"api": Systemd(unit="api")}))["api"]
+
+    return look
+
+
+def test_the_exit_before_a_planned_restart_is_clean(look):
+    assert look(RUNNING, [LIMIT, failure("a")]).last_exit == CLEAN_EXIT
+    waiting = look(WAITING, [LIMIT, failure("a")])
+    assert (waiting.exit, waiting.phase) == (CLEAN_EXIT, OrchestratorPhase.ENDED)
+
+
+@pytest.mark.parametrize("later", [[HUNG, failure("b")], [failure("b", "exit-code")]])
+def test_a_later_failure_is_not_planned(look, later):
+    journal = [LIMIT, failure("a"), *later]
+    assert look(RUNNING, journal).last_exit != CLEAN_EXIT
+    assert look(WAITING, journal).phase is OrchestratorPhase.RETRYING
+
+
+def test_a_unit_that_is_not_started_again_has_failed(look):
+    seen = look({"ActiveState": "failed", "Result": "timeout"}, [LIMIT, failure("a")])
+    assert (seen.exit, seen.phase) == ("timeout", OrchestratorPhase.NONE)
