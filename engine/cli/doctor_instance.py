@@ -8,6 +8,7 @@ from pathlib import Path
 from engine.cli.doctor_databases import database_rights
 from engine.cli.doctor_isolation import isolation_findings
 from engine.cli.doctor_ledger import ledger_faults
+from engine.cli.doctor_notify import unusable_secret
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.node_report import node_findings, paging_finding
@@ -294,4 +295,6 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "the notifier is not running: no notifications are sent",
             log,
         )
+    if orders.tell is not None and (unusable := unusable_secret(orders.tell, state.pid)):
+        return unusable
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

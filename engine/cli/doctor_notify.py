@@ -1,6 +1,9 @@
 """The ``[notify]`` checks of ``doctor``: would notifications be delivered? Nothing is sent."""
 
+import os
+import pwd
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
@@ -96,22 +99,47 @@ def examine_notify(
         yield DoctorFinding("notify", DoctorStatus.MISSING, detail, fix)
 
 
+def unusable_secret(tell: NotifyConfig, notifier_pid: int) -> DoctorFinding | None:
+    """Return the first secret that the running notifier needs and cannot read.
+
+    The secrets of a notifier that belongs to another user are not checked.
+    """
+    process = Path(f"/proc/{notifier_pid}")
+    try:
+        entries = os.fsdecode((process / "environ").read_bytes()).split("\0")
+        if process.stat().st_uid != os.geteuid():
+            return None
+    except OSError:
+        return None
+    environment = {name: value for name, _, value in (it.partition("=") for it in entries)}
+    home = Path(environment.get("HOME") or pwd.getpwuid(os.geteuid()).pw_dir)
+    default = Path(environment.get("XDG_CONFIG_HOME") or home / ".config") / "incident-commander"
+    secrets = Secrets(tell.secrets or str(default), environment)
+    ways = NotifierProcessConfig(tell).ways
+    found = (it for way in ways for it in _required_secrets(way, tell, secrets))
+    return next((it for it in found if it.status is not DoctorStatus.OK), None)
+
+
 def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
     """Report the escalation channel in the ``[handover]`` settings, if there is one. It needs no secret."""
     if NotifierProcessConfig(handover=handover).ways:
         yield from _check_channel(HANDOVER, NotifyConfig(), Secrets())
 
 
-def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
-    wants = _CHANNEL_SECRETS.get(way, _ChannelSecrets())
-    needed = list(wants.needed)
+def _required_secrets(way: str, tell: NotifyConfig, secrets: Secrets) -> list[DoctorFinding]:
+    needed = list(_CHANNEL_SECRETS.get(way, _ChannelSecrets()).needed)
     if way == "webhook" and tell.webhook is True:
         needed.append("webhook-url")
     if way == "ntfy" and tell.ntfy is True:
         needed.append("ntfy-url")
     if way == "mail" and tell.smtp.user:
         needed.append("smtp-password")
-    found = [_secret(f"notify {way}", name, secrets) for name in needed]
+    return [_secret(f"notify {way}", name, secrets) for name in needed]
+
+
+def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
+    wants = _CHANNEL_SECRETS.get(way, _ChannelSecrets())
+    found = _required_secrets(way, tell, secrets)
     if way == "command" and (objection := objection_to(tell.command)):
         found.append(
             DoctorFinding(

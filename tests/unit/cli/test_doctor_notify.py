@@ -1,10 +1,11 @@
 """``doctor`` reports what a notification channel lacks, and sends nothing."""
 
+import subprocess
 from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_notify import examine_notify
+from engine.cli.doctor_notify import examine_notify, unusable_secret
 from engine.cli.finding import DoctorStatus
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.notify.settings import NotifyConfig
@@ -83,3 +84,20 @@ def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path)
         "the webhook receives notifications, but nobody is paged: page is not set"
     ]
     assert missing(EscalationConfig(command=("page",))) == []
+
+
+def test_the_secrets_of_a_running_notifier_are_found_as_it_finds_them(tmp_path: Path) -> None:
+    settings = NotifyConfig(slack="#incidents", page="pagerduty")
+    environment = {"XDG_CONFIG_HOME": str(tmp_path), "SLACK_BOT_TOKEN": "x"}
+    key = tmp_path / "incident-commander" / "pagerduty-routing-key"
+    key.parent.mkdir()
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(["/bin/cat"], env=environment, bufsize=0, **pipes) as notifier:
+        notifier.stdin.write(b"\n")
+        notifier.stdout.readline()
+        assert str(key) in unusable_secret(settings, notifier.pid).mend
+        key.write_text("x")
+        key.chmod(0o644)
+        assert "chmod 600" in unusable_secret(settings, notifier.pid).mend
+        key.chmod(0o600)
+        assert unusable_secret(settings, notifier.pid) is None
