@@ -14,6 +14,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, run_remotely
 from engine.cli.incident import STDOUT, default_data_dir, terminal_width
 from engine.cli.report import since_ms
+from engine.cli.service_argument import service_argument
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
@@ -46,7 +47,11 @@ _COLUMNS = ("change", "time", "service", "kind", "verdict", "author", "summary")
 def add_list_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``change list``."""
     parser.add_argument(
-        "--service", metavar="NAME", default="", help="list only the changes of this service"
+        "--service",
+        type=service_argument,
+        metavar="NAME",
+        default="",
+        help="list only the changes of this service",
     )
     parser.add_argument(
         "--kind",

@@ -8,6 +8,7 @@ from engine.cli import CommandError
 from engine.cli.change_client import SUBMIT_TIMEOUT_S, ChangeClient, Progress
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.service_argument import service_argument
 from engine.cli.submit import submit_and_wait
 from engine.consensus.cluster.operator_requests import DescribeChangeRequest
 from engine.core.installation import COMMAND
@@ -21,7 +22,9 @@ MAX_CHARS = {"NAME": 120, "--description": 300, "--author": 64}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", metavar="SERVICE", help="record a change of this service")
+    parser.add_argument(
+        "service", type=service_argument, metavar="SERVICE", help="record a change of this service"
+    )
     parser.add_argument(
         "name",
         metavar="NAME",

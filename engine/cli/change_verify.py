@@ -14,6 +14,7 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.report import since_ms
+from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeVerdict
 from engine.incidents.change_status import ChangeStatus
@@ -39,7 +40,12 @@ EXIT_CODES: dict[str, int] = {
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", metavar="SERVICE", help="verify the deployment of this service")
+    parser.add_argument(
+        "service",
+        type=service_argument,
+        metavar="SERVICE",
+        help="verify the deployment of this service",
+    )
     which = parser.add_mutually_exclusive_group()
     which.add_argument(
         "--since",

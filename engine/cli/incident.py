@@ -18,6 +18,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.report import since_ms
+from engine.cli.service_argument import service_argument
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
@@ -68,6 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     listing.add_argument(
         "--service",
+        type=service_argument,
         metavar="NAME",
         default="",
         help="list only incidents that involve this service",

@@ -13,6 +13,7 @@ from engine.cli.incident_client import IncidentClient, find_open_incident, requi
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.service_argument import service_argument
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.certificate import plan_digest
 from engine.core.codec import decode
@@ -31,7 +32,9 @@ _UNFINISHED = (RequestStage.WAITING, RequestStage.CHECKING)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", metavar="SERVICE", help="name the service to act on")
+    parser.add_argument(
+        "service", type=service_argument, metavar="SERVICE", help="name the service to act on"
+    )
     parser.add_argument(
         "words",
         nargs="*",

@@ -6,6 +6,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.incident_client import IncidentClient, find_open_incident, require_manual_commands
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.service_argument import service_argument
 from engine.core.types import (
     MAX_TEXT,
     SEVERITIES,
@@ -33,6 +34,7 @@ def add_declare_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("title", type=_text, metavar="TITLE", help="say what is wrong, in one line")
     parser.add_argument(
         "--service",
+        type=service_argument,
         metavar="NAME",
         default="",
         help="name the affected service or machine (default: the site as its users see it)",

@@ -13,6 +13,7 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import TIMEOUT_S, parse_duration_argument
+from engine.cli.service_argument import service_argument
 from engine.cli.submit import fetch_config_status, submit_and_wait
 from engine.consensus.cluster.catalogues import decode_catalogue
 from engine.core.installation import COMMAND
@@ -95,6 +96,8 @@ def find_target(typed: str, rows: Mapping[str, Row], what: str) -> Row:
         for it in rows.values()
         if word in map(str.lower, (it.name, it.target, f"{it.kind}:{it.name}"))
     ]
+    service = f"service:{service_argument(typed.removeprefix('service:'))}"
+    found = found or [it for it in rows.values() if f"{it.kind}:{it.name}" == service]
     if len(found) == 1:
         return found[0]
     if found:

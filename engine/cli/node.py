@@ -17,6 +17,7 @@ from engine.cli.node_report import move_warnings, node_table
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
+from engine.cli.service_argument import service_argument
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -107,7 +108,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_engine_arguments(listing)
     move = actions.add_parser("move", help="record that a service now runs on another node")
-    move.add_argument("service", help="name the service that has moved")
+    move.add_argument("service", type=service_argument, help="name the service that has moved")
     move.add_argument(
         "place",
         metavar="node",
@@ -123,7 +124,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "cannot reach the agents",
     )
     permit.add_argument(
-        "service", help="allow the node to restart this service while it is disconnected"
+        "service",
+        type=service_argument,
+        help="allow the node to restart this service while it is disconnected",
     )
     permit.add_argument(
         "--times",

@@ -10,6 +10,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
+from engine.cli.service_argument import service_argument
 from engine.cli.submit import fetch_config_status, submit_and_wait
 from engine.core.codec import Malformed
 from engine.core.durations import parse_duration_s
@@ -50,6 +51,7 @@ def parse_maintenance_duration(text: str) -> int:
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "service",
+        type=service_argument,
         nargs="*",
         help="put these services into maintenance (default: list the maintenance windows)",
     )
@@ -79,7 +81,11 @@ def _add_window_options(parser: argparse.ArgumentParser) -> None:
 def add_start_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``maintenance start``."""
     parser.add_argument(
-        "service", nargs="+", metavar="SERVICE", help="put these services into maintenance"
+        "service",
+        type=service_argument,
+        nargs="+",
+        metavar="SERVICE",
+        help="put these services into maintenance",
     )
     _add_window_options(parser)
 

@@ -5,13 +5,17 @@ import argparse
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import resume
+from engine.cli.service_argument import service_argument
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "service", nargs="*", help="end the maintenance of these services (default: all services)"
+        "service",
+        type=service_argument,
+        nargs="*",
+        help="end the maintenance of these services (default: all services)",
     )
     add_engine_arguments(parser)
 

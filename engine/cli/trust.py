@@ -10,6 +10,7 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.fleet import format_fleet
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
+from engine.cli.service_argument import service_argument
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -37,6 +38,7 @@ REPAIRS = tuple(rule.action for rule in NEWEST.rules if rule.proposable)
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "service",
+        type=service_argument,
         nargs="?",
         help="change whether fixes for this service run automatically (default: show the "
         "setting of every service)",

@@ -1,0 +1,15 @@
+"""The type of a command's SERVICE argument."""
+
+import re
+
+_SPELLING = re.compile(r"[\w.@ -]*\w[\w.@ -]*")
+
+
+def service_argument(typed: str) -> str:
+    """Return the name of the service that the settings may spell as ``typed``, such as ``php8.2-fpm``.
+
+    Any other text, such as a pattern, is returned unchanged, so that the command rejects it.
+    """
+    from engine.config.services import internal_name
+
+    return internal_name(typed) if len(typed) <= 200 and _SPELLING.fullmatch(typed) else typed

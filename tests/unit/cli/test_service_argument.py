@@ -1,0 +1,27 @@
+"""Commands accept a service's name as the settings spell it."""
+
+import argparse
+from types import SimpleNamespace
+
+import pytest
+
+from engine.cli import change_record, mute, pause
+from engine.cli.service_argument import service_argument
+from engine.config.services import take_fleet
+
+
+@pytest.mark.parametrize("written", ["php8.2-fpm", "postgresql@15-main", "OrderService", "web"])
+def test_the_spelling_of_the_settings_names_the_service(written):
+    manifest, _ = take_fleet({"service": [{"name": written}]}, "fleet")
+    name = manifest.service[0].name
+    for command, more, expected in ((change_record, ["v2"], name), (pause, [], [name])):
+        parser = argparse.ArgumentParser()
+        command.add_arguments(parser)
+        assert parser.parse_args([written, *more]).service == expected
+    row = SimpleNamespace(name=name, target=name, kind="service")
+    assert mute.find_target(written, {name: row}, "a service") is row
+
+
+@pytest.mark.parametrize("typed", ["", "web*", "../web", "--"])
+def test_other_text_does_not_become_the_name_of_a_service(typed):
+    assert service_argument(typed) == typed
