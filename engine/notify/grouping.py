@@ -37,7 +37,7 @@ FLAPPING_THRESHOLD = 3
 It counts as resolved only after a quiet period.
 """
 RECURRENCE_PAGE_THRESHOLD = 5
-"""A fault that has occurred this often pages people, because the automatic fix does not last."""
+"""A fault that has occurred this often pages people, whatever ended it each time."""
 MAX_TRACKED_FAULTS = 16
 """Maximum number of distinct faults counted per subject.
 
@@ -93,7 +93,10 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     was_urgent: bool = False
     failures: FailureHistory = msgspec.field(default_factory=FailureHistory)
     awaited_ms: int = 0
-    """When the group last lacked only a successful request. That wait does not make it overdue."""
+    """When the group last reopened or lacked only a successful request.
+
+    The time before that does not make it overdue.
+    """
     returned: str = ""
     """The last incident that paged because its fault had returned after a fix."""
     is_unverified: bool = False
@@ -160,10 +163,15 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         for case in self.cases:
             # A clock that was set back must not delay a page or a resolution.
             case.since_ms, case.ended_ms = min(case.since_ms, now_ms), min(case.ended_ms, now_ms)
+            case.awaited_ms = min(case.awaited_ms, now_ms)
         troubles = [*situation.troubles, *(_alarm_as_problem(alarm) for alarm in self.own)]
+        present = {trouble.key for trouble in troubles}
+        resolved = [it for it in self.cases if present.isdisjoint(it.open)]
         for trouble in troubles:
             self._take(trouble, situation.cluster, now_ms)
-        self._end({trouble.key for trouble in troubles}, situation, now_ms)
+        self._end(present, situation, now_ms)
+        for reopened in (it for it in resolved if it.open):
+            reopened.awaited_ms = now_ms
         self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
         for case in self.cases:
             if case.open and all(it.awaits_requests for it in case.open.values()):
@@ -309,7 +317,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         if cases[0].shared:
             title, facts = _summary(cases, stages)
         else:
-            title, facts = cases[0].title, _facts(cases[0], stage)
+            title, facts = cases[0].title, _facts(cases[0], stage, now_ms)
         ended_ms = max(case.ended_ms for case in cases) if stage is NotificationStage.OVER else 0
         worst = cases[stages.index(stage)]
         keys = tuple(key for case in cases for key in case.open)
@@ -398,6 +406,10 @@ def _never_pages(case: IncidentGroup) -> bool:
     return bool(case.open) and all(it.never_pages for it in case.open.values())
 
 
+def _is_overdue(case: IncidentGroup, now_ms: int) -> bool:
+    return bool(case.open) and now_ms - max(case.since_ms, case.awaited_ms) >= ESCALATION_TIMEOUT_MS
+
+
 def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
     if not case.open and (
         case.again < FLAPPING_THRESHOLD or now_ms - case.ended_ms >= REGROUP_WINDOW_MS
@@ -405,8 +417,7 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
         return NotificationStage.OVER
     if any(it.is_planned for it in case.open.values()) or _never_pages(case):
         return NotificationStage.MENDING
-    late = bool(case.open) and now_ms - max(case.since_ms, case.awaited_ms) >= ESCALATION_TIMEOUT_MS
-    if late or case.again >= RECURRENCE_PAGE_THRESHOLD:
+    if _is_overdue(case, now_ms) or case.again >= RECURRENCE_PAGE_THRESHOLD:
         return NotificationStage.PEOPLE
     return max(
         [NotificationStage.MENDING, *(it.stage for it in case.open.values())],
@@ -414,7 +425,9 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
     )
 
 
-def _facts(case: IncidentGroup, stage: NotificationStage) -> tuple[NotificationField, ...]:
+def _facts(
+    case: IncidentGroup, stage: NotificationStage, now_ms: int
+) -> tuple[NotificationField, ...]:
     if stage is NotificationStage.OVER:
         how = (NotificationField(FieldLabel.RESOLUTION, case.how),) if case.how else ()
         number = case.last.key.rpartition("#")[2]
@@ -438,14 +451,19 @@ def _facts(case: IncidentGroup, stage: NotificationStage) -> tuple[NotificationF
         [NotificationField("Also open", "; ".join(it.title for it in others))] if others else []
     )
     if case.again > 1:
-        lasts_not = "; the fix does not last" if case.again >= RECURRENCE_PAGE_THRESHOLD else ""
+        # The earlier incidents may have ended by themselves or by a manual repair.
+        was_fixed = case.again >= RECURRENCE_PAGE_THRESHOLD and case.last.has_returned
+        lasts_not = "; the fix does not last" if was_fixed else ""
         facts.insert(
             0,
             NotificationField(
                 FieldLabel.RECURRING, f"this fault has occurred {case.again} times{lasts_not}"
             ),
         )
-    elif stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING:
+    is_escalated_here = (
+        stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING
+    )
+    if is_escalated_here and _is_overdue(case, now_ms):
         facts.insert(
             0,
             NotificationField(

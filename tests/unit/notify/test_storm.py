@@ -61,7 +61,7 @@ async def test_a_summary_gives_the_next_step_and_the_outcome_of_each_incident(
 async def test_a_flapping_service_is_one_message_that_changes(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, *WAYS) as it:
         for number in range(1, 20):
-            await it.play(10, trouble(number))
+            await it.play(10, replace(trouble(number), has_returned=number > 1))
             await it.play(10)
 
         assert len(it.office.slack.roots) == 1
