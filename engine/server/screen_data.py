@@ -35,6 +35,7 @@ from engine.stream.findings import ShownFinding
 from engine.stream.queries import ServiceDetails
 from engine.stream.state import GapRow, HostRow, IncidentRow, ScreenState
 from engine.summary.builder import SummaryContext, build_summary, suspects_of
+from engine.summary.exits import with_observed_exits
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
 from engine.telemetry.sliding_window import SlidingWindow
@@ -172,7 +173,7 @@ class ScreenData:
             # A fix must not appear beside "cause unknown" because the summary is a moment older.
             texts = self._projection.findings.get(incident.key, ())
             suspects = suspects_of(incident, self._machine, self._logged_cause, texts)
-            return replace(known, suspects=tuple(suspects))
+            return replace(known, suspects=with_observed_exits(suspects, self._window))
         if incident.status.is_closed:
             findings = self._projection.findings.get(incident.key, ())
             context = SummaryContext(row.opened_ms, row.closed_ms, findings=findings)

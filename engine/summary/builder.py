@@ -36,6 +36,7 @@ from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.summary.actions import actions_taken, changes_before
+from engine.summary.exits import with_recorded_exit
 from engine.summary.findings import as_past, failing_sites, findings_of
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import (
@@ -153,7 +154,9 @@ def build_summary(
         or _slowness(incident, over=is_over),
         alerts=seen.alerts,
         suspects=tuple(
-            replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
+            with_recorded_exit(
+                replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it, council, noticed_ms
+            )
             for it in suspects_of(incident, council, reads, texts)
         ),
         changes=tuple(

@@ -15,6 +15,7 @@ from engine.summary.change_text import KIND_NAMES
 from engine.summary.findings import failing_routes, failing_sites, is_symptom
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
+    ExitKind,
     ExternalAlert,
     IncidentAction,
     IncidentSummary,
@@ -49,6 +50,10 @@ _NOT_CRASHES = frozenset(
     for kind, it in FINDING_EXPLANATIONS.items()
     if not (it.is_symptom or it.restart_may_mend)
 )
+_EXIT_PHRASES: dict[ExitKind | None, str] = {
+    ExitKind.STOPPED: "{} [is|was] not running because it was stopped",
+    ExitKind.NOT_RUNNING: "{} [is|was] not running",
+}
 _SPECIFIC_FAULT_KINDS = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
@@ -108,6 +113,8 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
     if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
         phrase = "{} [is|was] unavailable"  # No container has exited.
+    if phrase == FAULT_PHRASES[FaultKind.CRASH]:
+        phrase = _EXIT_PHRASES.get(cause.exit_kind, phrase)
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",

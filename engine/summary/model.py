@@ -1,5 +1,6 @@
 """Data types of an incident summary. Times are Unix milliseconds, or 0 if unknown."""
 
+from enum import StrEnum
 from typing import ClassVar
 
 import msgspec
@@ -42,6 +43,15 @@ class UserImpact(SummaryStruct, frozen=True):
     """Whether probes failed but the fleet's access logs do not show it, so that the share of user requests is unknown."""
 
 
+class ExitKind(StrEnum):
+    """How a service went down, from the most to the least specific."""
+
+    CRASHED = "crashed"
+    STOPPED = "stopped"
+    NOT_RUNNING = "not-running"
+    """The service is down, and nothing shows a crash."""
+
+
 class SuspectedCause(SummaryStruct, frozen=True):
     """A suspected root cause and its evidence."""
 
@@ -74,6 +84,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """The kind of the orchestrator's finding in ``complaint``, or ``stop`` for a stopped service."""
     complaint_object: str = ""
     """The object of that finding, such as ``Secret orders-key``."""
+    exit_kind: ExitKind | None = None
+    """How the service went down, if ``kind`` is a crash and that is known. It affects only the wording."""
 
 
 class ExternalAlert(SummaryStruct, frozen=True):

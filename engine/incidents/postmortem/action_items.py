@@ -12,7 +12,7 @@ from engine.incidents.postmortem.wording import completed_actions, format_elapse
 from engine.incidents.views.blockers import not_done_because
 from engine.incidents.views.later_text import short_change_id
 from engine.summary.formatting import capitalize_first
-from engine.summary.model import SuspectedCause
+from engine.summary.model import ExitKind, SuspectedCause
 from engine.telemetry.known_causes import CAUSES
 
 REPLACE = f"{COMMAND} admin replace-agent"
@@ -98,7 +98,9 @@ def derive_action_items(
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
             exactly = f"{exactly} If that is already done, prevent a recurrence."
-        yield ActionItem(text=exactly or _follow_up(incident, suspect.kind).format(suspect.service))
+        yield ActionItem(
+            text=exactly or _follow_up(incident, suspect.kind, confirmed).format(suspect.service)
+        )
     elif suspect is None and meanwhile:
         others = join_with_and(meanwhile)
         yield ActionItem(
@@ -193,7 +195,9 @@ def _after_escalation(incident: IncidentLifecycleState, service: str) -> Iterato
         yield ActionItem(text=f"Fix the incident manually: the agents {why}.")
 
 
-def _follow_up(incident: IncidentLifecycleState, kind: FaultKind) -> str:
+def _follow_up(
+    incident: IncidentLifecycleState, kind: FaultKind, confirmed: SuspectedCause | None
+) -> str:
     """Return the template of the follow-up on a fault. A service that was stopped has not crashed."""
     diagnosis = incident.last_conclusive_diagnosis
     evidence = diagnosis.hypotheses[0].evidence if diagnosis is not None else ()
@@ -201,4 +205,10 @@ def _follow_up(incident: IncidentLifecycleState, kind: FaultKind) -> str:
         it and it.kind is CitationKind.STOP for it in map(citation_of, evidence)
     ):
         return "Find out why {} was stopped and not started again."
+    if (
+        kind is FaultKind.CRASH
+        and confirmed
+        and confirmed.exit_kind not in (None, ExitKind.CRASHED)
+    ):
+        return "Find out why {} was not running."
     return _FOLLOW_UP_BY_KIND[kind]

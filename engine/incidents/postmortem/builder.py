@@ -48,6 +48,7 @@ from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.summaries import agreed_anomalies
 from engine.stream.state import ScreenState, TimelineEntry
 from engine.summary.builder import describe_hypothesis, suspects_of
+from engine.summary.exits import with_recorded_exit
 from engine.summary.formatting import (
     broke,
     describe_problem,
@@ -385,6 +386,7 @@ def _distinct(
 
 def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemSuspect:
     cause = describe_hypothesis(hypothesis, gathered.council, gathered.reads)
+    cause = with_recorded_exit(cause, gathered.council, gathered.opened_ms)
     reasons = (
         EvidenceItem(
             text=describe_reason(it),

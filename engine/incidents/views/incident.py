@@ -2,6 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
 from engine.consensus.state_machine.action_results import actions_to_undo, attempt_to_undo
@@ -29,6 +31,7 @@ from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import ShownFinding
 from engine.stream.state import IncidentRow
 from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.exits import with_observed_exits, with_recorded_exit
 from engine.summary.formatting import broke, describe_problem
 from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
@@ -128,6 +131,10 @@ def incident_row(
     explain why there is no plan yet.
     """
     account = build_summary(incident, council, SummaryContext(findings=findings))
+    opened_ms = story.opened_ms.get(incident.key, 0)
+    suspects = (with_recorded_exit(it, council, opened_ms) for it in account.suspects)
+    current = None if account.is_over else window
+    account = replace(account, suspects=with_observed_exits(suspects, current))
     best = next(iter(account.suspects), None)
     certificate = incident.attempt.certificate
     if (earlier := _undoable_before_request(incident, council)) is not None:
@@ -148,7 +155,7 @@ def incident_row(
         is_unverified=account.is_unverified,
         version=incident.version,
         attempt=incident.attempt.number,
-        opened_ms=story.opened_ms.get(incident.key, 0),
+        opened_ms=opened_ms,
         closed_ms=story.closed_ms.get(incident.key, 0),
         hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
         suspect=best.service if best is not None else "",

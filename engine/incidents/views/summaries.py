@@ -47,6 +47,7 @@ from engine.summary.builder import (
     unfrozen_by_in,
     was_escalated_in,
 )
+from engine.summary.exits import with_observed_exits
 from engine.summary.formatting import describe_response, follow_up_task, headline
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
@@ -123,7 +124,8 @@ def closed_incident_summary(
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
     summary = build_summary(incident, council, seen, lambda it: read.get(it.template))
-    return replace(summary, site=before.site if before is not None else "")
+    suspects = with_observed_exits(summary.suspects, None, known)
+    return replace(summary, suspects=suspects, site=before.site if before is not None else "")
 
 
 def recorded_summary(
@@ -206,6 +208,7 @@ def open_incident_summary(
         found = what_changed(incident, council, feelings.change_history, suspects, since_ms)
         seen = replace(seen, what_changed=found)
     account = build_summary(incident, council, seen, reads)
+    account = replace(account, suspects=with_observed_exits(account.suspects, window, known))
     if (
         window is not None
         and not felt.is_kept
