@@ -4,6 +4,7 @@ There is one notification per incident, one summary for an alert storm, and one 
 """
 
 from collections.abc import Collection, Iterable, Sequence
+from itertools import accumulate
 
 import msgspec
 
@@ -18,13 +19,22 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.notify.message import NotificationMessage
-from engine.notify.novelty import CauseHistory, FailureHistory, fault_of
+from engine.notify.novelty import ALREADY_OPEN, CauseHistory, FailureHistory, fault_of
+from engine.summary.formatting import sites_in_headline
+from engine.summary.phrases import join_with_and
 
 MAX_SEPARATE_NOTIFICATIONS = 5
 """Maximum number of simultaneous incidents with their own notification.
 
 Further ones share a summary.
 """
+MAX_RECENT_NOTIFICATIONS = 15
+"""Maximum number of separate notifications that are open or ended within ``REGROUP_WINDOW_MS``.
+
+It bounds a storm of short incidents, of which only a few are open at a time.
+"""
+MAX_SITE_CHARACTERS = 160
+"""Room for host names in a summary's title. The first incident's title must still fit a headline."""
 MAX_RESOLVED_IN_SUMMARY = 10
 """Maximum number of resolved incidents listed in a summary notification."""
 REGROUP_WINDOW_MS = 600_000
@@ -167,8 +177,13 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         troubles = [*situation.troubles, *(_alarm_as_problem(alarm) for alarm in self.own)]
         present = {trouble.key for trouble in troubles}
         resolved = [it for it in self.cases if present.isdisjoint(it.open)]
+        is_storm = sum(not it.is_own for it in troubles) > MAX_SEPARATE_NOTIFICATIONS
         for trouble in troubles:
-            self._take(trouble, situation.cluster, now_ms)
+            self._take(
+                self._group_for(trouble, situation.cluster, now_ms, is_storm=is_storm),
+                trouble,
+                now_ms,
+            )
         self._end(present, situation, now_ms)
         for reopened in (it for it in resolved if it.open):
             reopened.awaited_ms = now_ms
@@ -206,16 +221,31 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
 
     # --- new and resolved incidents ---------------------------------------------------------------
 
-    def _take(self, trouble: OpenProblem, cluster: str, now_ms: int) -> None:
-        case = next((it for it in self.cases if _belongs_to_group(it, trouble, now_ms)), None)
-        if case is None:
-            home, shared = self._home(trouble, cluster, now_ms)
-            since_ms = trouble.since_ms or now_ms
-            case = IncidentGroup(
-                trouble.subject, home, since_ms, trouble, shared, open={}, faults={}
-            )
-            self.cases.append(case)
-            self._revise(case)
+    def _group_for(
+        self, trouble: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
+    ) -> IncidentGroup:
+        """Return the group that reports ``trouble``, which is added if there is none."""
+        known = next(
+            (it for it in self.cases[::-1] if _belongs_to_group(it, trouble, now_ms)), None
+        )
+        # A subject that was resolved in a summary returns to it only if the storm goes on.
+        if known is not None and not (
+            known.shared and _stage(known, now_ms) is NotificationStage.OVER
+        ):
+            return known
+        home, shared = self._home(trouble, cluster, now_ms, is_storm=is_storm)
+        if known is not None and shared:
+            return known
+        since_ms, faults = trouble.since_ms or now_ms, dict(known.faults) if known else {}
+        case = IncidentGroup(
+            trouble.subject, home, since_ms, trouble, shared, open={}, faults=faults
+        )
+        case.awaited_ms = now_ms if known else 0
+        self.cases.append(case)
+        self._revise(case)
+        return case
+
+    def _take(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
         if trouble.muted_by and (known := case.open.get(trouble.key)) is not None:
             # A new cause, plan or severity would notify in spite of an acknowledgement.
             case.open[trouble.key] = msgspec.structs.replace(known, muted_by=trouble.muted_by)
@@ -265,18 +295,18 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             case.asked, case.outdated = case.asked + 1, [it for it in until_ms if it]
         case.asked_ms, case.approved = now_ms, trouble.approved
 
-    def _home(self, trouble: OpenProblem, cluster: str, now_ms: int) -> tuple[str, bool]:
+    def _home(
+        self, trouble: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
+    ) -> tuple[str, bool]:
         """Return the name of the notification that should report a new incident.
 
         The second result is true if that is a summary notification shared by several incidents.
         """
         name = notification_name(cluster, trouble.key)
         lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < REGROUP_WINDOW_MS]
-        if (
-            trouble.is_own
-            or len({it.home for it in lively if _has_separate_notification(it)})
-            < MAX_SEPARATE_NOTIFICATIONS
-        ):
+        separate = {it.home for it in lively if _has_separate_notification(it)}
+        limit = MAX_SEPARATE_NOTIFICATIONS if is_storm else MAX_RECENT_NOTIFICATIONS
+        if trouble.is_own or len(separate) < limit:
             return name, False
         shared = next((it.home for it in lively if it.shared), "")
         return shared or notification_name(cluster, f"summary {trouble.key}"), True
@@ -498,7 +528,23 @@ def _summary(
             NotificationField(case.title, _numbered(case, case.how)) for case in cases if case.how
         )
         return _and_others([case.title for case in cases]), told[:MAX_RESOLVED_IN_SUMMARY]
-    return _and_others([fact.label for fact in open_ones]), (*open_ones, *ended)
+    title = _and_others([fact.label for fact in open_ones])
+    return _with_sites(title, cases), (*open_ones, *ended)
+
+
+def _with_sites(title: str, cases: Sequence[IncidentGroup]) -> str:
+    """Begin a summary's title with the sites of all its open incidents, the newest first."""
+    problems = (it for case in reversed(cases) for it in case.open.values())
+    # A new failure precedes the headline of an open incident.
+    headlines = (it.title.rpartition(ALREADY_OPEN)[2] for it in problems)
+    sites = list(dict.fromkeys(name for it in headlines for name in sites_in_headline(it)))
+    if set(sites) <= set(sites_in_headline(title)):
+        return title
+    lengths = accumulate(len(it) + len(", ") for it in sites)
+    named = sites[: max(1, sum(it <= MAX_SITE_CHARACTERS for it in lengths))]
+    more = [f"{len(sites) - len(named)} more"] if len(named) < len(sites) else []
+    verb = "are" if len(sites) > 1 else "is"
+    return f"{join_with_and([*named, *more])} {verb} affected. {title}"
 
 
 def _numbered(case: IncidentGroup, text: str) -> str:

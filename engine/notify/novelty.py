@@ -18,6 +18,8 @@ FORGET_FAILURE_MS = 600_000
 """A failure that has been absent for this long is new when it returns."""
 SUSPECT_CHANGE_MS = 120_000
 """A change that went live at most this long before an incident may hold back its diagnosis."""
+ALREADY_OPEN = ". Already open: "
+"""Separates a new failure from the incident's headline in a title."""
 
 
 def fault_of(trouble: OpenProblem) -> str:
@@ -199,7 +201,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         is_for_people = trouble.stage is NotificationStage.PEOPLE and failure.service
         return msgspec.structs.replace(
             trouble,
-            title=f"New failure: {failure.text}. Already open: {trouble.title}",
+            title=f"New failure: {failure.text}{ALREADY_OPEN}{trouble.title}",
             do=f"Check {failure.service} first"
             if is_for_people and not is_explained
             else trouble.do,

@@ -44,6 +44,10 @@ _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
+_SITE = r"[\w*-]+(?:\.[\w-]+)+"
+_LEADING_SITES = re.compile(
+    rf"{_SITE}(?:(?:, | and ){_SITE})*(?=(?: and other sites)?: | (?:is|was) down)"
+)
 _CAUSE_UNKNOWN = "cause unknown"
 _NOT_CRASHES = frozenset(
     kind.value
@@ -270,6 +274,12 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
         return text
     more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
     return f"{join_with_and([*names[:MAX_SITES_NAMED], *more])}: {text}"
+
+
+def sites_in_headline(text: str) -> list[str]:
+    """Return the host names with which a headline begins."""
+    found = _LEADING_SITES.match(text)
+    return re.split(", | and ", found[0]) if found else []
 
 
 def _short_problem(account: IncidentSummary) -> str:

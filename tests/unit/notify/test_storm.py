@@ -6,6 +6,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.notify.engine_status import IncidentResolution, NotificationStage, OpenProblem
+from engine.notify.grouping import MAX_RECENT_NOTIFICATIONS
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 MOST_OPEN = 16
@@ -128,3 +129,54 @@ async def test_a_maintenance_window_pages_nobody(tmp_path: Path) -> None:
 
         assert it.office.pagerduty.alerts == []
         assert len(it.office.slack.roots) == 1
+
+
+def outage(number: int, site: str) -> OpenProblem:
+    return replace(trouble(number, site), title=f"{site}.example.org: {site} crashed (confirmed)")
+
+
+async def test_resolved_incidents_do_not_turn_a_few_outages_into_a_storm(tmp_path: Path) -> None:
+    outages = [outage(number, it) for number, it in enumerate(("shop", "wiki", "blog"), 10)]
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
+        for number in range(1, 7):
+            await it.play(2, trouble(number, f"service-{number}"))
+        await it.play(2, *outages)
+
+        for problem, root in zip(outages, it.office.slack.roots[6:], strict=True):
+            assert problem.title in root["text"]
+
+
+async def test_a_site_that_fails_again_after_a_storm_has_its_own_message(tmp_path: Path) -> None:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
+        await it.play(2, *(outage(number, f"site-{number}") for number in range(1, 9)))
+        await it.play(40)
+        await it.play(3, outage(9, "site-7"), outage(10, "site-8"))
+
+        summary, first, second = (root["text"] for root in it.office.slack.roots[5:])
+        assert "Resolved" in summary
+        assert "Escalated. site-7.example.org: site-7 crashed" in first
+        assert "Escalated. site-8.example.org: site-8 crashed" in second
+
+
+async def test_a_storm_of_short_incidents_is_bounded(tmp_path: Path) -> None:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
+        for number in range(1, 40):
+            await it.play(1, trouble(number, f"service-{number}"))
+
+        assert len(it.office.slack.roots) == MAX_RECENT_NOTIFICATIONS + 1
+
+
+async def test_the_title_of_a_summary_names_the_sites_that_are_down(tmp_path: Path) -> None:
+    titles = (
+        "cron.service crashed (confirmed)",
+        "a.example.org and b.example.org: db crashed (confirmed)",
+        "c.example.org is down (GET /: status 502); cause unknown",
+        "New failure: web probe: timeout. Already open: d.example.org: web crashed (confirmed)",
+    )
+    first = [trouble(number, f"service-{number}") for number in range(1, 6)]
+    more = [replace(trouble(n, f"service-{n}"), title=it) for n, it in enumerate(titles, 6)]
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
+        await it.play(2, *first, *more)
+
+        sites = "d.example.org, c.example.org, a.example.org and b.example.org"
+        assert f"Escalated. {sites} are affected. cron" in it.office.slack.roots[-1]["text"]
