@@ -265,7 +265,8 @@ def short_headline(account: IncidentSummary) -> str:
 def _with_sites(account: IncidentSummary, text: str) -> str:
     """Begin a headline with the host names of the affected sites."""
     logged = sorted({it.site for it in account.findings} - {""})
-    names = [it for it in failing_sites(account.findings) or logged or [account.site] if "." in it]
+    known = failing_sites(account.findings) or logged or account.down_sites or [account.site]
+    names = [it for it in known if "." in it]
     if not names:
         return text
     if not text[1:2].isupper():

@@ -236,6 +236,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The only site that leads to the failing services, unless its users are known to be served."""
     is_removed: bool = False
     """Whether the incident was closed because its service left the fleet."""
+    down_sites: tuple[str, ...] = ()
+    """The incident's sites that the engine sees down, until the agents cite one in ``findings``."""
 
     @property
     def cause_status(self) -> CauseStatus:

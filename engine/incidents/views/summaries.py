@@ -25,13 +25,12 @@ from engine.core.types import (
     SourceKind,
 )
 from engine.diagnosis.scope import (
-    causes_of,
-    initial_services,
     is_about_findings,
     is_apart_from_users,
     is_user_facing,
     scope_of,
 )
+from engine.incidents.views.incident_sites import down_sites, only_site
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import IncidentResolution
 from engine.stream.changes import change_as_of
@@ -48,13 +47,13 @@ from engine.summary.builder import (
     was_escalated_in,
 )
 from engine.summary.exits import with_observed_exits
+from engine.summary.findings import failing_sites
 from engine.summary.formatting import describe_response, follow_up_task, headline
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
 from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
 from engine.summary.what_changed import what_changed
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.site_outages import only_site_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2
@@ -209,13 +208,16 @@ def open_incident_summary(
         seen = replace(seen, what_changed=found)
     account = build_summary(incident, council, seen, reads)
     account = replace(account, suspects=with_observed_exits(account.suspects, window, known))
+    if window is not None and not failing_sites(account.findings):
+        account = replace(
+            account, down_sites=down_sites(incident, council, window, noticed_ms, now_ms)
+        )
     if (
         window is not None
         and not felt.is_kept
         and (felt.subject or not is_about_findings(incident))
     ):
-        failing = causes_of(incident) or initial_services(incident, council.manifest)
-        account = replace(account, site=only_site_of(window, failing))
+        account = replace(account, site=only_site(incident, council, window))
     if feelings is not None:
         feelings.told[incident.key] = account
     return account
