@@ -15,6 +15,7 @@ from engine.summary.change_text import KIND_NAMES
 from engine.summary.findings import failing_routes, failing_sites, is_symptom
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
+    ExitKind,
     ExternalAlert,
     IncidentAction,
     IncidentSummary,
@@ -43,12 +44,20 @@ _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
+_SITE = r"[\w*-]+(?:\.[\w-]+)+"
+_LEADING_SITES = re.compile(
+    rf"{_SITE}(?:(?:, | and ){_SITE})*(?=(?: and other sites)?: | (?:is|was) down)"
+)
 _CAUSE_UNKNOWN = "cause unknown"
 _NOT_CRASHES = frozenset(
     kind.value
     for kind, it in FINDING_EXPLANATIONS.items()
     if not (it.is_symptom or it.restart_may_mend)
 )
+_EXIT_PHRASES: dict[ExitKind | None, str] = {
+    ExitKind.STOPPED: "{} [is|was] not running because it was stopped",
+    ExitKind.NOT_RUNNING: "{} [is|was] not running",
+}
 _SPECIFIC_FAULT_KINDS = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
@@ -108,6 +117,8 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
     if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
         phrase = "{} [is|was] unavailable"  # No container has exited.
+    if phrase == FAULT_PHRASES[FaultKind.CRASH]:
+        phrase = _EXIT_PHRASES.get(cause.exit_kind, phrase)
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",
@@ -254,7 +265,8 @@ def short_headline(account: IncidentSummary) -> str:
 def _with_sites(account: IncidentSummary, text: str) -> str:
     """Begin a headline with the host names of the affected sites."""
     logged = sorted({it.site for it in account.findings} - {""})
-    names = [it for it in failing_sites(account.findings) or logged or [account.site] if "." in it]
+    known = failing_sites(account.findings) or logged or account.down_sites or [account.site]
+    names = [it for it in known if "." in it]
     if not names:
         return text
     if not text[1:2].isupper():
@@ -263,6 +275,12 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
         return text
     more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
     return f"{join_with_and([*names[:MAX_SITES_NAMED], *more])}: {text}"
+
+
+def sites_in_headline(text: str) -> list[str]:
+    """Return the host names with which a headline begins."""
+    found = _LEADING_SITES.match(text)
+    return re.split(", | and ", found[0]) if found else []
 
 
 def _short_problem(account: IncidentSummary) -> str:
