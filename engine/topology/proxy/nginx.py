@@ -71,6 +71,7 @@ def _hosts(root: Directive, http: Directive, source: ConfigSource) -> Iterator[V
     access_logs, certificates = http.values("access_log"), http.values("ssl_certificate")
     error_logs = http.values("error_log") or root.values("error_log")
     groups, directory = upstream_groups(http), http.value("root")
+    error_pages = http.values("error_page")
     # Without a server, the logs are still declared.
     for server in servers or [Directive("server", [], [])]:
         names = (it.removeprefix(".") for each in server.values("server_name") for it in each)
@@ -86,7 +87,7 @@ def _hosts(root: Directive, http: Directive, source: ConfigSource) -> Iterator[V
                 for path, *options in _logs(server, "access_log", access_logs)
                 if path != "off"
             ),
-            locations=locations(server, groups, directory),
+            locations=locations(server, groups, directory, error_pages),
             error_logs=_files(source.directory, _logs(server, "error_log", error_logs)),
             certificates=_files(posixpath.dirname(source.main_files[0]), served),
         )

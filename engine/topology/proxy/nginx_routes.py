@@ -2,7 +2,7 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -20,18 +20,20 @@ _ANY_PATH = re.compile(r"\^?/?\??\(?/?(?:\.\*)?\)?\$?")
 
 
 class _Scope(NamedTuple):
-    """A block, with the directory and the variables that apply in it."""
+    """A block, with the directory, the variables and the error pages that apply in it."""
 
     block: Directive
     directory: str
     variables: Mapping[str, str]
+    error_pages: Sequence[list[str]]
 
     def enter(self, block: Directive) -> "_Scope":
         variables = dict(self.variables)
         for name, *value in block.values("set")[:MAX_LOCATIONS]:
             variables[name.removeprefix("$")] = _expand("".join(value), variables)
         directory = block.value("alias") or block.value("root") or self.directory
-        return _Scope(block, _expand(directory, variables), variables)
+        error_pages = block.values("error_page")[:MAX_LOCATIONS] or self.error_pages
+        return _Scope(block, _expand(directory, variables), variables, error_pages)
 
 
 def upstream_groups(parent: Directive) -> Groups:
@@ -44,32 +46,49 @@ def upstream_groups(parent: Directive) -> Groups:
     }
 
 
-def locations(server: Directive, groups: Groups, directory: str) -> tuple[Location, ...]:
-    """Return the locations of ``server``, which inherits the root ``directory``."""
+def locations(
+    server: Directive, groups: Groups, directory: str, error_pages: Sequence[list[str]] = ()
+) -> tuple[Location, ...]:
+    """Return the locations of ``server``, which inherits the root ``directory`` and ``error_pages``."""
+    top = _Scope(server, directory, {}, error_pages[:MAX_LOCATIONS]).enter(server)
+    scopes = {_path(it.block): it for it in islice(_nested(top), MAX_LOCATIONS)}
+    scopes.setdefault("/", top)
+    direct = {path: _location(path, it, groups) for path, it in scopes.items()}
     if kind := _own_answer(server):
         # Certbot redirects each name in an "if", and refuses the rest.
         by_host = (
             _own_answer(it) for it in server.blocks("if") if "$host" in "".join(it.arguments)
         )
-        return (Location("/", RouteKind.REDIRECT if RouteKind.REDIRECT in by_host else kind),)
-    top = _Scope(server, directory, {}).enter(server)
-    scopes = {_path(it.block): it for it in islice(_nested(top), MAX_LOCATIONS)}
-    scopes.setdefault("/", top)
-    direct = {path: _location(path, it, groups) for path, it in scopes.items()}
+        own = Location("/", RouteKind.REDIRECT if RouteKind.REDIRECT in by_host else kind)
+        return (_passed_to(own, _fallback(own, top, direct)),)
     found, reached = [], set()
     for path, location in direct.items():
-        block = scopes[path].block
-        if location.kind is RouteKind.FILES and (target := _fallback(block, direct)):
+        if scopes[path].block.blocks("internal"):
+            found.append(replace(location, path=f"internal {path}"))
+        elif target := _fallback(location, scopes[path], direct):
             reached.add(target.path)
-            found.append(replace(location, kind=target.kind, upstreams=target.upstreams))
+            found.append(_passed_to(location, target))
         else:
-            found.append(
-                replace(location, path=f"internal {path}") if block.blocks("internal") else location
-            )
-    used = {
-        it.arguments[-1] for it in server.descendants() if it.name == "error_page" and it.arguments
-    }
+            found.append(location)
+    used = _error_handlers(server, [top, *scopes.values()])
     return tuple(it for it in found if not it.path.startswith("@") or it.path in used - reached)
+
+
+def _passed_to(location: Location, target: Location | None) -> Location:
+    if target is None:
+        return location
+    return replace(location, kind=target.kind, upstreams=target.upstreams)
+
+
+def _error_handlers(server: Directive, scopes: Sequence[_Scope]) -> set[str]:
+    """Return the targets of ``error_page``, without those that only render the page of a failure."""
+    returned = {it.value("return") for it in (server, *server.descendants())}
+    return {
+        target
+        for scope in scopes
+        for *statuses, target in scope.error_pages
+        if any(it.startswith(("3", "4")) or (it in returned and "=" in statuses) for it in statuses)
+    }
 
 
 def _nested(scope: _Scope) -> Iterator[_Scope]:
@@ -124,15 +143,40 @@ def servers_at(target: str, groups: Groups) -> tuple[Address, ...]:
     return groups[name] if name in groups else addresses_of([target])
 
 
-def _fallback(block: Directive, known: Mapping[str, Location]) -> Location | None:
-    """Return the location with upstreams to which ``block`` hands the requests for absent files."""
+def _fallback(location: Location, scope: _Scope, known: Mapping[str, Location]) -> Location | None:
+    """Return the location with upstreams that gets the requests which ``location`` does not serve."""
+    target = re.split(r"[?$]", _fallback_uri(location, scope))[0].rstrip("/")
+    # A pattern from a file could take exponential time, so only its text is searched.
+    suffix = posixpath.splitext(target)[1][1:]
+    patterns = (it for it in known if it.startswith("~") and suffix and suffix in it)
+    for path in (f"= {target}", target, *patterns):
+        if path in known and known[path].kind is RouteKind.UPSTREAM:
+            return known[path]
+    return None
+
+
+def _fallback_uri(location: Location, scope: _Scope) -> str:
+    """Return the URI or named location for absent files, or for the status that a block returns."""
+    block = scope.block
+    if location.kind is RouteKind.RESPONSE:
+        # A "return" with a text sends that text, and no error page.
+        returned = block.values("return")[:1]
+        return _handler_of(returned[0][0], scope) if returned and not returned[0][1:] else ""
+    if location.kind is not RouteKind.FILES:
+        return ""
     targets = [it[-1] for it in block.values("try_files")]
     targets += (it[1] for it in block.values("rewrite") if it[1:] and _ANY_PATH.fullmatch(it[0]))
-    for target in (re.split(r"[?$]", it)[0].rstrip("/") for it in targets[:1]):
-        # A pattern from a file could take exponential time, so only its text is searched.
-        suffix = posixpath.splitext(target)[1][1:]
-        patterns = (it for it in known if it.startswith("~") and suffix and suffix in it)
-        for path in (f"= {target}", target, *patterns):
-            if path in known and known[path].kind is RouteKind.UPSTREAM:
-                return known[path]
-    return None
+    target = (*targets, "=404")[0]
+    if not target.startswith("="):
+        return target
+    # A pattern or an exact path that only inherits the error page is there to serve files.
+    is_entry = location.path.startswith("/") or block.blocks("error_page")
+    return _handler_of(target[1:], scope) if is_entry else ""
+
+
+def _handler_of(status: str, scope: _Scope) -> str:
+    """Return the target of the ``error_page`` that replaces ``status`` with the target's response."""
+    for *statuses, target in scope.error_pages:
+        if status in statuses:
+            return target if statuses[-1] in ("=", "=200") else ""
+    return ""

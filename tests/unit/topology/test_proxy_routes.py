@@ -48,6 +48,23 @@ def test_nginx_resolves_groups_variables_and_fallbacks(tmp_path):
     assert found.tcp_upstreams == (Address("db", 5432),)
 
 
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("location / { try_files $uri =404; error_page 403 404 = @app; }", {"/": "app:81"}),
+        ("error_page 500 502 503 @app;", {"/": "/www"}),
+        ("error_page 502 = @app; location / { proxy_pass http://b; }", {"/": "b:80"}),
+        ("error_page 404 @app;", {"/": "/www", "@app": "app:81"}),
+        ("error_page 404 = @app; location / { error_page 500 /e; }", {"/": "/www", "@app": "app:81"}),
+        ("error_page 418 = @app; location / { return 418 tea; }", {"/": "response", "@app": "app:81"}),
+        ("error_page 550 = @app; if ($arg_a) { return 550; }", {"/": "/www", "@app": "app:81"}),
+    ],
+)  # fmt: skip
+def test_an_nginx_error_page_is_a_route_only_if_it_takes_over_requests(tmp_path, text, expected):
+    text = f"http {{ server {{ root /www; {text} location @app {{ uwsgi_pass app:81; }} }} }}"
+    assert routes(read(tmp_path, {MAIN: text}).hosts[0]) == expected
+
+
 def test_apache_hosts_inherit_the_global_rules_that_they_do_not_hide(tmp_path):
     text = """LoadModule proxy_fcgi_module x.so\nListen 80\nErrorLog ${LOGS}/errors
     <IfModule !mod_php8.c>\n<IfModule mod_proxy_fcgi.c>\n<FilesMatch php$>

@@ -32,6 +32,15 @@ SERVERS = {
         server { listen 127.0.0.1:PORT; server_name b.test; location / { proxy_pass http://SECOND; } }
         server { listen 127.0.0.1:PORT; server_name c.test; return 301 https://$host; }""",
     ),
+    "nginx -c DIR/main -e stderr": (
+        NGINX,
+        """server { listen 127.0.0.1:PORT; server_name a.test; root DIR; error_page 404 = @app;
+            location /api/ { error_page 418 = @api; return 418; }
+            location @app { proxy_pass http://FIRST; } location @api { proxy_pass http://SECOND; } }
+        server { listen 127.0.0.1:PORT; server_name b.test; error_page 550 = @app; return 550;
+            location @app { proxy_pass http://SECOND; } }
+        server { listen 127.0.0.1:PORT; server_name c.test; return 301 https://$host; }""",
+    ),
     "apache2 -X -f DIR/main": (
         "".join(f"LoadModule {it}_module {MODULES}/mod_{it}.so\n" for it in APACHE_MODULES)
         + """ServerName localhost\nListen 127.0.0.1:PORT\nPidFile DIR/pid\nErrorLog DIR/errors
