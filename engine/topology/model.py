@@ -68,6 +68,11 @@ class Route(MapPart, frozen=True):
     """The services and external dependencies at ``upstreams``. Empty if nothing is known there."""
     directory: str = ""
 
+    @property
+    def is_embedded(self) -> bool:
+        """Whether an application runs inside the proxy, as with Passenger, mod_wsgi or mod_php."""
+        return self.kind is RouteKind.RESPONSE and bool(self.directory)
+
 
 class Site(MapPart, frozen=True):
     """A web site that a proxy serves."""

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Omission, Route, Site
-from engine.topology.proxy.model import Address, Binding, RouteKind, VirtualHost
+from engine.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
 from engine.topology.readings import ServiceReading
 
 MAX_ROUTES, MAX_HOST_NAMES = 32, 16
@@ -29,12 +29,10 @@ def sites_of(
         binding, address = next(served, (bindings[0] if bindings else Binding("", 0), None))
         name = next((it for it in host.names if it not in taken), "")
         if not name:
-            if host.names and (binding.port in _WEB_PORTS or not _has(host, RouteKind.UPSTREAM)):
+            if host.names and (binding.port in _WEB_PORTS or not _has_application(host)):
                 continue
             name = f"{(*host.names, proxy.name)[0]}:{binding.port}"
-        is_content = _has(host, RouteKind.UPSTREAM) or (
-            not has_names and _has(host, RouteKind.FILES)
-        )
+        is_content = _has_application(host) or (not has_names and _has(host, RouteKind.FILES))
         if name in taken or (host.names and _is_alias(host, taken)):
             continue
         taken |= dict.fromkeys((name, *host.names), host)
@@ -57,6 +55,14 @@ def sites_of(
 
 def _has(host: VirtualHost, kind: RouteKind) -> bool:
     return any(it.kind is kind for it in host.locations)
+
+
+def _has_application(host: VirtualHost) -> bool:
+    return _has(host, RouteKind.UPSTREAM) or any(map(_is_embedded, host.locations))
+
+
+def _is_embedded(location: Location) -> bool:
+    return location.kind is RouteKind.RESPONSE and bool(location.directory)
 
 
 def _redirects(host: VirtualHost) -> bool:
@@ -92,7 +98,9 @@ def _address(binding: Binding, listening: set[Address], proxy: ServiceReading) -
 def _routes(
     host: VirtualHost, callees_at: Callable[[Address], tuple[str, ...]]
 ) -> tuple[Route, ...]:
-    first = sorted(host.locations, key=lambda it: (it.path != "/", not it.upstreams))[:MAX_ROUTES]
+    first = sorted(
+        host.locations, key=lambda it: (it.path != "/", not it.upstreams, not _is_embedded(it))
+    )[:MAX_ROUTES]
     return tuple(
         Route(
             it.path,
@@ -118,7 +126,14 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
             for it in site.callees
             if it != site.proxy
         )
-        further = (route for it in behind if it for route in it.routes if route.callees)
+        further = (
+            replace(route, callees=route.callees or (it.proxy,))
+            for it in behind
+            if it
+            for route in it.routes
+            if route.callees
+            or (route.is_embedded and route.path.startswith("/") and route.path != "/")
+        )
         if site.host_names or site.proxy not in inner:
             found.setdefault(site.name, replace(site, routes=(*site.routes, *further)[:MAX_ROUTES]))
     return found.values()

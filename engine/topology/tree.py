@@ -42,8 +42,8 @@ class _Tree:
     def site(self, site: Site) -> TreeNode:
         first: dict[object, Route] = {}
         for it in site.routes:
-            if it.path == "/" or it.kind is RouteKind.UPSTREAM:
-                first.setdefault(it.upstreams or it.kind, it)
+            if it.path == "/" or it.kind is RouteKind.UPSTREAM or it.is_embedded:
+                first.setdefault(it.upstreams or (it.kind, it.is_embedded), it)
         port = f" on port {site.address.port}" if site.address else ""
         detail = f"{site.proxy}, {'HTTPS' if site.is_tls else 'HTTP'}{port}"
         detail += f"; on node {site.node}" if site.node else ""
@@ -51,12 +51,12 @@ class _Tree:
             "site",
             site.name,
             detail,
-            tuple(it for each in first.values() for it in self._route(each)),
+            tuple(it for each in first.values() for it in self._route(each, site.proxy)),
         )
 
-    def _route(self, route: Route) -> list[TreeNode]:
-        if route.callees:
-            return [self.callee(it, f"route {route.path}", 1) for it in route.callees]
+    def _route(self, route: Route, proxy: str) -> list[TreeNode]:
+        if route.callees or route.is_embedded:
+            return [self.callee(it, f"route {route.path}", 1) for it in route.callees or (proxy,)]
         addresses = ", ".join(map(str, route.upstreams))
         text = {
             RouteKind.UPSTREAM: f"no known service at {addresses}"

@@ -1,14 +1,17 @@
 """Decides what to probe on a map. Paths come from configuration, never from visitors. No I/O."""
 
+import posixpath
 import re
 from collections.abc import Collection, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from engine.checks.sites.settings import MAX_PATHS, SiteConfig
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
+from engine.topology.proxy.model import Address, RouteKind, pattern_scope
 
 GREETING_PORTS = frozenset({21, 24, 25, 110, 143, 587})
 """FTP, LMTP, SMTP, POP3 and IMAP, whose servers speak first."""
@@ -16,6 +19,7 @@ FIRST_EPHEMERAL_PORT = 32_768
 _COUNTED_PORTS = frozenset({22, 2222, 3306, 5005, 5678, 5900, 5901, 9229})
 """SSH, MySQL, VNC and debuggers, which count or mind a connection without a handshake."""
 _ANCHORED_PREFIX = re.compile(r"~\*? \^(/[\w/-]+)")
+_SCRIPT_SUFFIXES = frozenset({".cgi", ".fcgi", ".php", ".pl", ".py", ".sh"})
 _ACTION = re.compile(
     r"(?i)hook|deploy|build|cron|trigger|callback|notify|logout|purge|flush|clear|reset|restart"
     r"|reload|update|sync|backup|delete|shutdown|well-known|\b(?:run|pull|ping|stop|start)\b"
@@ -29,6 +33,8 @@ class PageTarget(NamedTuple):
     path: str
     route: Route | None
     """The route that most likely serves the page."""
+    is_mount: bool = False
+    """Whether only files suggest an application there. Its results count once it has served a page."""
 
     @property
     def key(self) -> str:
@@ -70,7 +76,7 @@ class PortTarget(NamedTuple):
 
 
 def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]:
-    """Return the front page of ``site``, and the prefix of each further backend."""
+    """Return the front page of ``site``, and the prefix of each further backend or mounted application."""
     if site.address is None:
         return []
     for it in settings:
@@ -78,11 +84,40 @@ def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]
             return [PageTarget(site, path, _route_of(site, path)) for path in it.paths]
     front = _route_of(site, "/")
     found = {front.upstreams if front else (): PageTarget(site, "/", front)}
+    mounts: dict[str, PageTarget] = {}
     for route in sorted(site.routes, key=lambda it: len(it.path)):
         path = _entry_path(route.path, has_front=bool(front and front.upstreams))
-        if route.upstreams and path and all(it.path != path for it in found.values()):
+        if _is_mount(route):
+            if _is_worth_probing(route, path, front):
+                mounts.setdefault(route.path, PageTarget(site, route.path, route, is_mount=True))
+        elif route.upstreams and path and all(it.path != path for it in found.values()):
             found.setdefault(route.upstreams, PageTarget(site, path, route))
-    return list(found.values())[:MAX_PATHS]
+    # Within the limit, each backend gets one probe before any gets a second.
+    further = []
+    for target in mounts.values():
+        upstreams = target.route.upstreams if target.route else ()
+        if (
+            all(it.path != target.path for it in found.values())
+            and found.setdefault(upstreams, target) is not target
+        ):
+            further.append(target)
+    return [*found.values(), *further][:MAX_PATHS]
+
+
+def _is_mount(route: Route) -> bool:
+    """Check whether ``route`` runs the scripts of a directory, or an embedded application, below a prefix."""
+    has_scripts = route.is_embedded or bool(route.upstreams and route.directory)
+    return has_scripts and route.path.startswith("/") and route.path != "/"
+
+
+def _is_worth_probing(mount: Route, entry_path: str, front: Route | None) -> bool:
+    """Check whether a mount is an application of its own, at which a GET is no action."""
+    is_front = front is not None and front.path == "/" and replace(mount, path="/") == front
+    program, suffix = posixpath.splitext(posixpath.basename(mount.directory))
+    is_action = _ACTION.search(mount.path) or (
+        suffix in _SCRIPT_SUFFIXES and _ACTION.search(program)
+    )
+    return bool(entry_path or mount.is_embedded) and not (is_front or is_action)
 
 
 def _entry_path(path: str, *, has_front: bool) -> str:
@@ -103,6 +138,7 @@ def _route_of(site: Site, path: str) -> Route | None:
         it.upstreams: it
         for it in site.routes
         if it.upstreams and it.directory and not it.path.startswith("/")
+        if path.startswith(pattern_scope(it.path))
     }
     return next(iter(patterns.values())) if len(patterns) == 1 else route
 

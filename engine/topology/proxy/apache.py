@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator
 
 from engine.topology.proxy.apache_routes import ApacheRoutes
-from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
+from engine.topology.proxy.directives import ConfigSource, Directive, HoldsFiles, require_depth
 from engine.topology.proxy.model import (
     AccessLog,
     Binding,
@@ -49,7 +49,7 @@ def parse(source: ConfigSource) -> ProxyConfig:
     parser.include(source.main_files[0], root, 0)
     problems = ("Sites that mod_macro defines are not read.",) if root.blocks("use") else ()
     base = parser.server_root
-    hosts = tuple(_hosts(root, base))
+    hosts = tuple(_hosts(root, base, source.holds))
     return ProxyConfig(
         hosts=hosts,
         problems=problems,
@@ -58,8 +58,8 @@ def parse(source: ConfigSource) -> ProxyConfig:
     )
 
 
-def _hosts(root: Directive, server_root: str) -> Iterator[VirtualHost]:
-    shared, routes = root.values("logformat"), ApacheRoutes(root)
+def _hosts(root: Directive, server_root: str, holds: HoldsFiles) -> Iterator[VirtualHost]:
+    shared, routes = root.values("logformat"), ApacheRoutes(root, holds)
     inherited = {it: root.values(it) for it in _INHERITED}
     for host, addresses in _servers(root):
         own = {it: host.values(it) or inherited[it] for it in _INHERITED}

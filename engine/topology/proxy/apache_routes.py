@@ -7,12 +7,20 @@ from enum import IntEnum
 from itertools import islice
 from typing import NamedTuple
 
-from engine.topology.proxy.directives import Directive
+from engine.topology.proxy.apache_applications import (
+    ScriptHandler,
+    is_passenger_root,
+    may_be_cgi_application,
+    passenger_mounts,
+    with_scripts,
+)
+from engine.topology.proxy.directives import Directive, HoldsFiles
 from engine.topology.proxy.model import MAX_LOCATIONS, Address, Location, RouteKind, addresses_of
 
 _PREFIX_PATTERN = re.compile(r"\^?\(?(?:/\?|(/[\w/-]*))?(?:\(?\.[*+]\)?\$?)?")
 _PATH_REFERENCE = re.compile(r"(?:\$\d|%\{REQUEST_URI\}).*")
 _OTHER_SECTIONS = frozenset({"<virtualhost", "<macro", "<proxy"})
+_MOD_PHP = re.compile(r"application/x-httpd-php[\d.]*|php[\d.]*-script")
 
 
 class _Phase(IntEnum):
@@ -27,14 +35,19 @@ class _Rule(NamedTuple):
     kind: RouteKind
     target: str = ""
     directory: str = ""
+    is_server_wide: bool = False
 
 
 class ApacheRoutes:
     """The rules of the main server, which all virtual hosts inherit."""
 
-    def __init__(self, root: Directive) -> None:
-        self._root = root
-        self._rules = list(islice(_rules(root, "", ""), MAX_LOCATIONS))
+    def __init__(self, root: Directive, holds: HoldsFiles = lambda _: None) -> None:
+        self._root, self._holds = root, holds
+        self._rules = [
+            it._replace(is_server_wide=True) for it in islice(_rules(root, "", ""), MAX_LOCATIONS)
+        ]
+        self._has_passenger = bool(root.value("passengerroot"))
+        self._passenger_mounts = dict(islice(passenger_mounts(root), MAX_LOCATIONS))
         self._balancers = _balancers(root)
         self._directory = root.value("documentroot")
         self._rewrite_options = root.value("rewriteoptions").lower()
@@ -49,24 +62,52 @@ class ApacheRoutes:
         found: dict[str, Location] = {}
         taken: tuple[str, ...] = ()
         excluded: tuple[str, ...] = ()
+        handlers, inherited = list[ScriptHandler](), set[str]()
         for rule in self._ordered(host, names, is_tls=is_tls):
             if rule.target == "!":
                 excluded += (rule.path,)
             elif rule.phase is _Phase.HANDLER and not rule.path.startswith("/"):
-                served = [it.directory for it in found.values() if it.kind is RouteKind.FILES]
-                served = served if "/" in taken else [directory, *served]
-                if scripts := _script_directory(rule.directory, served):
-                    found.setdefault(
-                        rule.path, _location(rule._replace(directory=scripts), balancers)
-                    )
+                handlers.append(ScriptHandler(_location(rule, balancers), rule.is_server_wide))
             elif rule.path.startswith(excluded) or not (
                 "/" in taken or rule.path.startswith(taken)
             ):
-                found.setdefault(rule.path, _location(rule, balancers))
+                if rule.is_server_wide and rule.path not in found:
+                    inherited.add(rule.path)
+                found.setdefault(rule.path, self._mapped(rule, balancers))
                 taken += (rule.path,)
-        for path in (*excluded, "/"):
-            found.setdefault(path, Location(path, RouteKind.FILES, directory=directory))
-        return tuple(found.values())
+        if "/" not in taken:
+            found["/"] = Location("/", RouteKind.FILES, directory=directory)
+            inherited |= self._add_passenger(host, found)
+        found.setdefault("/", Location("/", RouteKind.FILES, directory=directory))
+        inherited = set() if host is self._root else inherited - {"/"}
+        routes = with_scripts(
+            list(found.values()),
+            handlers,
+            inherited,
+            self._holds,
+            has_document_root="/" not in taken,
+        )
+        rest = (it for it in dict.fromkeys(excluded) if it not in found)
+        return (*routes, *(Location(it, RouteKind.FILES, directory=directory) for it in rest))
+
+    def _mapped(self, rule: _Rule, balancers: Mapping[str, tuple[Address, ...]]) -> Location:
+        is_program = rule.kind is RouteKind.RESPONSE and rule.directory and rule.path != "/"
+        if is_program and not may_be_cgi_application(rule.directory, self._holds):
+            rule = rule._replace(directory="")
+        return _location(rule, balancers)
+
+    def _add_passenger(self, host: Directive, found: dict[str, Location]) -> set[str]:
+        """Give Passenger's applications their paths in ``found``, and return the inherited ones."""
+        directory = found["/"].directory
+        own = dict(islice(passenger_mounts(host), MAX_LOCATIONS))
+        if self._has_passenger and is_passenger_root(host, directory, self._holds):
+            own["/"] = directory
+        for path, application in (self._passenger_mounts | own).items():
+            files = found.get(path) or Location(path, RouteKind.FILES, directory=directory + path)
+            if files.kind is RouteKind.FILES and path.startswith("/"):
+                served = files.directory if path == "/" else application or files.directory
+                found[path] = Location(path, RouteKind.RESPONSE, directory=served)
+        return self._passenger_mounts.keys() - own.keys()
 
     def _ordered(self, host: Directive, names: tuple[str, ...], *, is_tls: bool) -> list[_Rule]:
         own = [] if host is self._root else list(islice(_rules(host, "", ""), MAX_LOCATIONS))
@@ -83,17 +124,6 @@ class ApacheRoutes:
             step = -1 if phase in (_Phase.PROXY_SECTION, _Phase.HANDLER) else 1
             rules += (it for it in merged[::step] if it.phase is phase)
         return rules
-
-
-def _script_directory(scope: str, served: list[str]) -> str:
-    """Return the first served directory in which a handler for the directory ``scope`` applies."""
-    inner = scope.partition("*")[0].rstrip("/") + "/"
-    for directory in filter(None, served):
-        if (outer := directory.rstrip("/") + "/").startswith(inner):
-            return directory
-        if inner.startswith(outer):
-            return scope
-    return ""
 
 
 def _balancers(host: Directive) -> dict[str, tuple[Address, ...]]:
@@ -138,8 +168,10 @@ def _rules(block: Directive, path: str, directory: str) -> Iterator[_Rule]:
             )
         elif it.name in ("sethandler", "addhandler"):
             handler, *suffixes = it.arguments
-            if handler.startswith("proxy:"):
-                shown = path or f"~ {' '.join(suffixes) or directory}"
+            shown = path or f"~ {' '.join(suffixes) or directory}"
+            if _MOD_PHP.fullmatch(handler):
+                yield _Rule(_Phase.HANDLER, shown, RouteKind.RESPONSE, directory=directory)
+            elif handler.startswith("proxy:"):
                 yield _Rule(_Phase.HANDLER, shown, RouteKind.UPSTREAM, handler[6:], directory)
         elif not directory and (rule := _mapping(it, path)):
             yield rule
@@ -162,7 +194,10 @@ def _mapping(directive: Directive, section: str) -> _Rule | None:
     if name == "alias":
         return _Rule(_Phase.ALIAS, path, RouteKind.FILES, directory=target.partition("$")[0])
     if name in ("scriptalias", "wsgiscriptalias"):
-        return _Rule(_Phase.HANDLER, path, RouteKind.RESPONSE)
+        # A pattern has no path to probe, and is no handler for the files of a directory.
+        phase = _Phase.HANDLER if path.startswith("/") else _Phase.ALIAS
+        program = target.partition("$")[0] if path.startswith("/") else ""
+        return _Rule(phase, path, RouteKind.RESPONSE, directory=program)
     return None
 
 

@@ -24,6 +24,19 @@ class Container(NamedTuple):
     ports: frozenset[int]
 
 
+class FileQuery(NamedTuple):
+    """A search for files in a directory that a proxy serves."""
+
+    directory: str
+    names: str
+    """A regular expression for a file's name. It never comes from a configuration."""
+    is_recursive: bool = False
+
+
+HoldsFiles = Callable[[FileQuery], bool | None]
+"""Checks whether a search finds a file. Returns None if that is unknown."""
+
+
 class ConfigSource(NamedTuple):
     """How a proxy was started, and the access to its files."""
 
@@ -39,6 +52,7 @@ class ConfigSource(NamedTuple):
     """Returns the containers at a Docker endpoint."""
     is_lenient: bool = False
     """Whether to read on after a syntax error, to find the files of a configuration that is broken."""
+    holds: HoldsFiles = lambda _: None
 
     def reject(self, reason: str) -> None:
         """Report a syntax error after which the parser can continue.

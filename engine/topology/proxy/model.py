@@ -51,7 +51,7 @@ class Location(msgspec.Struct, frozen=True):
     upstreams: tuple[Address, ...] = ()
     """The servers, with named groups resolved. Empty if only a request determines them."""
     directory: str = ""
-    """The directory of the files or scripts."""
+    """The directory of the files or scripts. A ``RESPONSE`` has one if an application gives it."""
 
 
 class Binding(msgspec.Struct, frozen=True):
@@ -112,6 +112,16 @@ def root_paths(base: str, words: Iterable[str]) -> tuple[str, ...]:
     """Return the directories that ``words`` name as seen from ``base``, each up to its first variable."""
     fixed = filter(None, (it.partition("$")[0] for it in words))
     return tuple(dict.fromkeys(posixpath.join(base, it) for it in fixed))
+
+
+def scoped_pattern(pattern: str, prefix: str) -> str:
+    """Return the path of a location whose ``pattern`` applies only below ``prefix``."""
+    return f"{pattern} in {prefix}"
+
+
+def pattern_scope(path: str) -> str:
+    """Return the prefix to which ``scoped_pattern`` has confined a pattern, or else ``/``."""
+    return "/" + path.partition(" in /")[2]
 
 
 def host_names(words: Iterable[str]) -> tuple[str, ...]:

@@ -9,13 +9,22 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.topology.proxy.directives import Directive
-from engine.topology.proxy.model import MAX_LOCATIONS, Address, Location, RouteKind, addresses_of
+from engine.topology.proxy.model import (
+    MAX_LOCATIONS,
+    Address,
+    Location,
+    RouteKind,
+    addresses_of,
+    pattern_scope,
+    scoped_pattern,
+)
 
 Groups = Mapping[str, tuple[Address, ...]]
 MAX_VALUE_CHARS, MAX_VARIABLES_PER_VALUE = 1_024, 8
 _PASSES = frozenset(f"{it}_pass" for it in ("proxy", "fastcgi", "uwsgi", "scgi", "grpc"))
 _VARIABLE = re.compile(r"\$\{?(\w+)\}?")
 _PATH_VARIABLE = re.compile(r"\$\{?(?:request_uri|uri|is_args)\b.*")
+_ANCHOR = re.compile(r"~\*? \^(/[\w/-]+)")
 _ANY_PATH = re.compile(r"\^?/?\??\(?/?(?:\.\*)?\)?\$?")
 
 
@@ -26,6 +35,8 @@ class _Scope(NamedTuple):
     directory: str
     variables: Mapping[str, str]
     error_pages: Sequence[list[str]]
+    prefix: str = "/"
+    """The innermost literal prefix of the block or of those around it."""
 
     def enter(self, block: Directive) -> "_Scope":
         variables = dict(self.variables)
@@ -33,7 +44,8 @@ class _Scope(NamedTuple):
             variables[name.removeprefix("$")] = _expand("".join(value), variables)
         directory = block.value("alias") or block.value("root") or self.directory
         error_pages = block.values("error_page")[:MAX_LOCATIONS] or self.error_pages
-        return _Scope(block, _expand(directory, variables), variables, error_pages)
+        prefix = _path(block) if _path(block).startswith("/") else self.prefix
+        return _Scope(block, _expand(directory, variables), variables, error_pages, prefix)
 
 
 def upstream_groups(parent: Directive) -> Groups:
@@ -51,7 +63,7 @@ def locations(
 ) -> tuple[Location, ...]:
     """Return the locations of ``server``, which inherits the root ``directory`` and ``error_pages``."""
     top = _Scope(server, directory, {}, error_pages[:MAX_LOCATIONS]).enter(server)
-    scopes = {_path(it.block): it for it in islice(_nested(top), MAX_LOCATIONS)}
+    scopes = {_name(it): it for it in islice(_nested(top), MAX_LOCATIONS)}
     scopes.setdefault("/", top)
     direct = {path: _location(path, it, groups) for path, it in scopes.items()}
     if kind := _own_answer(server):
@@ -61,23 +73,68 @@ def locations(
         )
         own = Location("/", RouteKind.REDIRECT if RouteKind.REDIRECT in by_host else kind)
         return (_passed_to(own, _fallback(own, top, direct)),)
-    found, reached = [], set()
+    found, reached, scripts = [], set(), _mounted_scripts(scopes, direct)
     for path, location in direct.items():
         if scopes[path].block.blocks("internal"):
             found.append(replace(location, path=f"internal {path}"))
-        elif target := _fallback(location, scopes[path], direct):
+        elif target := scripts.get(path) or _fallback(location, scopes[path], direct):
             reached.add(target.path)
-            found.append(_passed_to(location, target))
+            # nginx itself answers a directory's path without the slash.
+            is_mount = path in scripts and f"{path}/" not in direct
+            shown = path.rstrip("/") + "/" if is_mount else path
+            found.append(_passed_to(replace(location, path=shown), target))
         else:
             found.append(location)
     used = _error_handlers(server, [top, *scopes.values()])
-    return tuple(it for it in found if not it.path.startswith("@") or it.path in used - reached)
+    merged = {it.path for it in scripts.values() if _mount_of(it.path, scopes) != "/"}
+    return tuple(
+        it
+        for it in found
+        if (it.path in used - reached if it.path.startswith("@") else it.path not in merged)
+    )
+
+
+def _mounted_scripts(
+    scopes: Mapping[str, _Scope], direct: Mapping[str, Location]
+) -> dict[str, Location]:
+    """Return the FastCGI location of each prefix below which an application's scripts are mounted."""
+    found: dict[str, Location] = {}
+    for path, location in direct.items():
+        if path.startswith("~") and _runs_scripts(scopes[path].block) and location.upstreams:
+            found.setdefault(_mount_of(path, scopes), location)
+    for path, location in direct.items():
+        if not path.startswith("/") or not (target := _fallback(location, scopes[path], direct)):
+            continue
+        is_inside = _fallback_uri(location, scopes[path]).startswith(path.rstrip("/") + "/")
+        if _runs_scripts(scopes[target.path].block) and is_inside:
+            found.setdefault(path, target)
+        elif not _runs_scripts(scopes[target.path].block):
+            found.pop(path, None)
+    return {
+        path: it
+        for path, it in found.items()
+        if path != "/" and path in direct and direct[path].kind is RouteKind.FILES
+    }
+
+
+def _mount_of(pattern: str, scopes: Mapping[str, _Scope]) -> str:
+    """Return the prefix in whose location a pattern is, or at which the pattern is anchored."""
+    anchor = _ANCHOR.match(pattern)
+    named = (anchor[1], anchor[1].rstrip("/")) if anchor and scopes[pattern].prefix == "/" else ()
+    return next((it for it in named if it in scopes), scopes[pattern].prefix)
+
+
+def _runs_scripts(block: Directive) -> bool:
+    return any(it.blocks("fastcgi_pass") for it in (block, *block.blocks("if")))
 
 
 def _passed_to(location: Location, target: Location | None) -> Location:
     if target is None:
         return location
-    return replace(location, kind=target.kind, upstreams=target.upstreams)
+    # A directory below a prefix marks mounted scripts, which an HTTP backend does not have.
+    is_backend = location.path.startswith("/") and location.path != "/" and not target.directory
+    directory = "" if is_backend else location.directory
+    return Location(location.path, target.kind, target.upstreams, directory)
 
 
 def _error_handlers(server: Directive, scopes: Sequence[_Scope]) -> set[str]:
@@ -95,6 +152,13 @@ def _nested(scope: _Scope) -> Iterator[_Scope]:
     for inner in map(scope.enter, scope.block.blocks("location")):
         yield inner
         yield from _nested(inner)
+
+
+def _name(scope: _Scope) -> str:
+    """Return the path of a location. Each application may have its own block for the same scripts."""
+    path = _path(scope.block)
+    is_scoped = path.startswith("~") and scope.prefix != "/" and _runs_scripts(scope.block)
+    return scoped_pattern(path, scope.prefix) if is_scoped else path
 
 
 def _path(block: Directive) -> str:
@@ -148,7 +212,17 @@ def _fallback(location: Location, scope: _Scope, known: Mapping[str, Location]) 
     target = re.split(r"[?$]", _fallback_uri(location, scope))[0].rstrip("/")
     # A pattern from a file could take exponential time, so only its text is searched.
     suffix = posixpath.splitext(target)[1][1:]
-    patterns = (it for it in known if it.startswith("~") and suffix and suffix in it)
+    patterns = sorted(
+        (
+            it
+            for it in known
+            if it.startswith("~")
+            and suffix
+            and suffix in it
+            and target.startswith(pattern_scope(it))
+        ),
+        key=lambda it: -len(pattern_scope(it)),
+    )
     for path in (f"= {target}", target, *patterns):
         if path in known and known[path].kind is RouteKind.UPSTREAM:
             return known[path]

@@ -9,13 +9,14 @@ from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.topology.proxy.containers import ContainerList
+from engine.topology.proxy.contents import ServedContents
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
 from engine.topology.proxy.programs import program_named
 
 MAX_CACHED = 64
-_cache: dict[object, tuple[ConfigFiles, ContainerList, ProxyConfig]] = {}
+_cache: dict[object, tuple[ConfigFiles, ContainerList, ServedContents, ProxyConfig]] = {}
 """The least recently used configuration comes first."""
 _cache_lock = Lock()
 
@@ -52,18 +53,20 @@ def read_config(
     key = (program, tuple(words), directory, frozenset(environment.items()), root)
     with _cache_lock:
         entry = _cache.get(key)
-    if entry is None or not (entry[0].is_current() and entry[1].is_current()):
+    if entry is None or not all(it.is_current() for it in entry[:3]):
         containers = ContainerList(files := ConfigFiles(root))
         source = ConfigSource(
             (), files.include, words, environment, directory, files.find, containers.read
         )
-        entry = files, containers, _parse(program, source, files)
+        contents = ServedContents(root)
+        config = _parse(program, source._replace(holds=contents.holds), files)
+        entry = files, containers, contents, config
     with _cache_lock:
         _cache.pop(key, None)
         _cache[key] = entry
         if len(_cache) > MAX_CACHED:
             del _cache[next(iter(_cache))]
-    return entry[2]
+    return entry[3]
 
 
 def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:

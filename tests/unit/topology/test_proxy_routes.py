@@ -39,7 +39,7 @@ def test_nginx_resolves_groups_variables_and_fallbacks(tmp_path):
     site, redirect, static = found.hosts
     assert routes(site) == {
         "/": "unix:/run/a.sock [::1]:81", "/api": "api:82", "/any": "upstream", "/img": "/images",
-        "/s": "unix:/run/s.sock", "/blog": "127.0.0.1:9000", r"~ \.php$": "127.0.0.1:9000",
+        "/s": "unix:/run/s.sock", "/blog/": "127.0.0.1:9000",
     }  # fmt: skip
     assert site.bindings == (Binding("", 443, is_tls=True, has_proxy_protocol=True),)
     assert (site.certificates, site.error_logs) == (("/etc/nginx/all.pem",), ("/errors",))
