@@ -251,7 +251,8 @@ class SiteCollector(Collector):
             )
 
     def _histories(self, site: Site) -> list[tuple[PageTarget, ProbeHistory]]:
-        return [(it, self._memory.probes[it.key]) for it in self._pages[site]]
+        pages = ((it, self._memory.probes[it.key]) for it in self._pages[site])
+        return [(it, past) for it, past in pages if past.was_complete or not it.is_mount]
 
     def _health(self, site: Site, now_ms: int) -> SiteHealth:
         health, uptime = site_health(site, self._histories(site)), self._memory.uptime[site.name]
