@@ -39,13 +39,30 @@ def test_nginx_resolves_groups_variables_and_fallbacks(tmp_path):
     site, redirect, static = found.hosts
     assert routes(site) == {
         "/": "unix:/run/a.sock [::1]:81", "/api": "api:82", "/any": "upstream", "/img": "/images",
-        "/s": "unix:/run/s.sock", "/blog": "127.0.0.1:9000", r"~ \.php$": "127.0.0.1:9000",
+        "/s": "unix:/run/s.sock", "/blog/": "127.0.0.1:9000",
     }  # fmt: skip
     assert site.bindings == (Binding("", 443, is_tls=True, has_proxy_protocol=True),)
     assert (site.certificates, site.error_logs) == (("/etc/nginx/all.pem",), ("/errors",))
     assert (redirect.certificates, redirect.error_logs) == ((), ("/own",))
     assert (routes(redirect), routes(static)) == ({"/": "redirect"}, {"/": "/www"})
     assert found.tcp_upstreams == (Address("db", 5432),)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("location / { try_files $uri =404; error_page 403 404 = @app; }", {"/": "app:81"}),
+        ("error_page 500 502 503 @app;", {"/": "/www"}),
+        ("error_page 502 = @app; location / { proxy_pass http://b; }", {"/": "b:80"}),
+        ("error_page 404 @app;", {"/": "/www", "@app": "app:81"}),
+        ("error_page 404 = @app; location / { error_page 500 /e; }", {"/": "/www", "@app": "app:81"}),
+        ("error_page 418 = @app; location / { return 418 tea; }", {"/": "response", "@app": "app:81"}),
+        ("error_page 550 = @app; if ($arg_a) { return 550; }", {"/": "/www", "@app": "app:81"}),
+    ],
+)  # fmt: skip
+def test_an_nginx_error_page_is_a_route_only_if_it_takes_over_requests(tmp_path, text, expected):
+    text = f"http {{ server {{ root /www; {text} location @app {{ uwsgi_pass app:81; }} }} }}"
+    assert routes(read(tmp_path, {MAIN: text}).hosts[0]) == expected
 
 
 def test_apache_hosts_inherit_the_global_rules_that_they_do_not_hide(tmp_path):
