@@ -4,6 +4,11 @@ import msgspec
 
 MAX_READINGS = 128
 """Maximum number of readings of each type in one machine's report."""
+UNPROBED_ROUTES = "routes without a probe"
+"""The ``FailedRequests.name`` for a service's last failed visit that no probe can retest.
+
+It needs no finding, and only shows that a site's probe is not enough evidence of a recovery.
+"""
 
 
 class FailedRequests(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -23,7 +23,12 @@ from engine.checks.model import (
 )
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
-from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import (
+    MAX_READINGS,
+    UNPROBED_ROUTES,
+    FailedRequests,
+    ServiceSockets,
+)
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
@@ -239,6 +244,14 @@ class CheckResults:
 
     def failed_requests(self, now_ms: int) -> list[FailedRequests]:
         """Return what has failed in access logs and has not recovered, with its ages as of ``now_ms``."""
+        return [it for it in self._failed(now_ms) if it.name != UNPROBED_ROUTES]
+
+    def unprobed_failure_ms(self, service: str, now_ms: int) -> int:
+        """Return when a visit to ``service`` last failed on a route that no probe requests, or 0."""
+        own = (it for it in self._failed(now_ms) if it.service == service)
+        return max((now_ms - it.idle_ms for it in own if it.name == UNPROBED_ROUTES), default=0)
+
+    def _failed(self, now_ms: int) -> list[FailedRequests]:
         return [
             replace(it, age_ms=it.age_ms + now_ms - at_ms, idle_ms=it.idle_ms + now_ms - at_ms)
             for at_ms, report in self._reports.values()

@@ -71,7 +71,7 @@ class RecoveryEvidence:
             it.key: [
                 *(now_ms - each.idle_ms for each in failed[it.key]),
                 *filter(None, map(self._failed_calls_ms.get, called[it.key])),
-                *filter(None, map(self._failed_requests_ms.get, causes_of(it))),
+                *self._untested_failures_ms(it, now_ms),
             ]
             for it in incidents
         }
@@ -138,6 +138,21 @@ class RecoveryEvidence:
         for it in failed:
             if it.service in services and now_ms - it.idle_ms >= onset_ms - MAX_DETECTION_MS:
                 yield it
+
+    def _untested_failures_ms(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[int]:
+        """Yield when the visits of each suspected service last failed, unless a probe has retested them.
+
+        A probe has done so if its site has come back since, and it requests every route that failed.
+        """
+        checks = self._window.checks
+        since_ms = self._findings.onsets_ms.get(incident.key, now_ms) - MAX_DETECTION_MS
+        for service in causes_of(incident):
+            failed_ms = self._failed_requests_ms[service]
+            if failed_ms and (
+                checks.site_recovered_ms.get(service, 0) < failed_ms
+                or checks.unprobed_failure_ms(service, now_ms) >= since_ms
+            ):
+                yield failed_ms
 
     def _logging_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
         """Return the services whose logs opened ``incident``, unless it has other evidence too."""

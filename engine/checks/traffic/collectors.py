@@ -28,6 +28,7 @@ from engine.checks.traffic.findings import (
     LogContext,
     failed_requests,
     log_findings,
+    unprobed_failures,
 )
 from engine.checks.traffic.formats import Request, span_seconds
 from engine.checks.traffic.monitor import LogMonitor, Reading
@@ -189,8 +190,9 @@ class TrafficCollector(Collector):
                 routes=self._recent_routes(context.now_ms),
                 failed=tuple(
                     it
+                    for read in (failed_requests, unprobed_failures)
                     for log in self._logs.values()
-                    for it in failed_requests(log.monitor, self._context(log, context.now_ms))
+                    for it in read(log.monitor, self._context(log, context.now_ms))
                 ),
             )
 

@@ -14,7 +14,7 @@ from engine.checks.traffic.monitor import LogMonitor, Series
 from engine.checks.traffic.routes import OTHER_ROUTES, on_site, site_of, without_site
 from engine.checks.traffic.silence import MIN_CLIENTS
 from engine.checks.traffic.upstreams import NO_SERVER, ROUTED, Upstream
-from engine.checks.traffic_readings import FailedRequests
+from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
 from engine.core.types import FaultKind
 from engine.topology.proxy.model import host_names
 
@@ -171,6 +171,18 @@ def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequ
                 proxy=log.service if upstream or log.is_web_server else "",
                 is_guess=log.resolve(upstream).is_guess,
             )
+
+
+def unprobed_failures(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequests]:
+    """Yield each upstream's last failed visit that no probe can retest and no success has followed."""
+    for upstream, it in monitor.probes.unprobed_failures(log.now_ms).items():
+        yield FailedRequests(
+            service=log.resolve(upstream).service or log.service,
+            name=UNPROBED_ROUTES,
+            status=it.status,
+            age_ms=log.now_ms - it.at_ms,
+            idle_ms=log.now_ms - it.at_ms,
+        )
 
 
 class _Rise(msgspec.Struct, frozen=True):

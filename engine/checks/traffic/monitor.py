@@ -7,7 +7,13 @@ from itertools import groupby, islice
 
 import msgspec
 
-from engine.checks.traffic.clients import MAX_CLIENTS, ClientResolver, is_health_path, is_robot
+from engine.checks.traffic.clients import (
+    MAX_CLIENTS,
+    ClientResolver,
+    is_health_path,
+    is_own_probe,
+    is_robot,
+)
 from engine.checks.traffic.cusum import CusumTest, Episode, Outcomes
 from engine.checks.traffic.formats import (
     ABANDONED,
@@ -16,6 +22,7 @@ from engine.checks.traffic.formats import (
     span_seconds,
     stamp_seconds,
 )
+from engine.checks.traffic.probed_routes import ProbedRoutes
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import (
     OTHER_ROUTES,
@@ -154,6 +161,7 @@ class LogMonitor:
         """The site's name, if no other one writes to the log."""
         self.silence = SilenceDetector()
         self.samples = RequestSamples()
+        self.probes = ProbedRoutes()
         self._table = RouteTable()
         self._clients = ClientResolver(settings.trusted_proxies)
         self._ignored = settings.ignore_paths
@@ -227,6 +235,7 @@ class LogMonitor:
         ):
             for name, series in table.items():
                 series.update(now_ms, readings.get(name), weight, self._served_ms)
+        self._end_probed_failures(now_ms)
         for name, index in alarmed:
             for series in {self.site, wholes[site_of(name)], *self.upstreams.values()}:
                 series.tests[index].exclude_recent()
@@ -238,6 +247,18 @@ class LogMonitor:
         if now_ms - self._expired_ms >= 60_000:
             self._expire(now_ms)
         return by_upstream
+
+    def _end_probed_failures(self, now_ms: int) -> None:
+        """End the failures of the routes whose probes work again, because no visitor may come."""
+        for name, route in self.routes.items():
+            test = route.errors
+            if test.episode is not None and self.probes.show_recovery(name, test.episode, now_ms):
+                test.exclude_recent()
+                test.reset()
+                test.is_passing = True
+                wholes = (self.site, self.sites.get(site_of(name), self.site))
+                for series in (*wholes, *self.upstreams.values()):
+                    _end_with_route(series.errors, name)
 
     def _end_outage(self, site: str, outage: Episode, index: int, now_ms: int) -> None:
         """End the alarms of a site-wide outage, except on the routes that have yet to show a success."""
@@ -263,7 +284,10 @@ class LogMonitor:
         cells = defaultdict[tuple[str, str], Reading](Reading)
         rejected = Counter[Series]()
         for request in requests:
-            if 400 <= request.status < ABANDONED:
+            if is_own_probe(request.agent):
+                name = self._table.name_of(request.method, path_of(request.target))
+                self.probes.add_probe(now_ms, self._route_on(request.site, name), request.status)
+            elif 400 <= request.status < ABANDONED:
                 rejected.update(self._rejected_in(now_ms, request))
             else:
                 self._count(now_ms, request, cells)
@@ -313,6 +337,7 @@ class LogMonitor:
             cell.durations_ms.append(duration_ms)
         if is_served:
             series.is_served = True
+            self.probes.add_served_visit(upstream)
             if route == name and len(series.served_hosts) < MAX_LABELS:
                 series.served_hosts.add(self.only_site or request.host)
             _note_good(cell.errors, client)
@@ -330,6 +355,7 @@ class LogMonitor:
             return
         cell.failed += 1
         cell.internal_errors += status == 500
+        self.probes.add_failed_visit(now_ms, route, upstream, status, has_worked=series.is_served)
         if not series.is_served:
             series.last_upstream = upstream
             # A route that never worked cannot have a new outage.

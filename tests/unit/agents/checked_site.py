@@ -122,7 +122,8 @@ class Site:
         """Whether the orchestrator responds."""
         self.probe_failure = ""
         self.failing_per_s = 0
-        """How many of the ten requests in each second fail."""
+        """How many of the requests in each second fail."""
+        self.requests_per_s = 10
         self.failure_status = 500
         self.failed = tuple[FailedRequests, ...]()
         """What has not recovered. It becomes idle while no request fails."""
@@ -208,7 +209,7 @@ class Site:
         totals, failed = self._totals, self.failing_per_s
         self._totals = replace(
             totals,
-            requests=totals.requests + 10,
+            requests=totals.requests + self.requests_per_s,
             failed=totals.failed + failed,
             internal_errors=totals.internal_errors + failed * (self.failure_status == 500),
         )

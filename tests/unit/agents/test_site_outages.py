@@ -7,6 +7,7 @@ from engine.agents.detect.mute_filter import MuteFilter
 from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
 from engine.consensus.cluster.fleet_manifest import CallSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -232,3 +233,18 @@ def test_a_site_is_named_without_its_probe_only_if_no_other_leads_to_the_service
         "",
         "",
     ]
+
+
+@pytest.mark.parametrize("is_probed", [True, False])
+def test_a_quiet_sites_incident_ends_when_its_probe_covers_the_failed_visits(server, is_probed):
+    server.requests_per_s = server.failing_per_s = 1
+    server.failed = () if is_probed else (FailedRequests(service=WEB, name=UNPROBED_ROUTES),)
+    fail(server, "shop.test", 500)
+    server.run(3)
+    server.requests_per_s = server.failing_per_s = 0
+    server.run(40)
+    assert causes_of(server.incidents[0]) == {WEB}
+
+    server.heal()
+    server.run(40)
+    assert server.incidents[0].status.is_closed is is_probed

@@ -13,6 +13,7 @@ from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.streams import AccessLogStream
 from engine.checks.traffic.upstreams import Upstream
+from engine.checks.traffic_readings import UNPROBED_ROUTES
 from engine.topology.model import Listener, Route, Service, Site, SystemMap
 from engine.topology.proxy.model import AccessLog, Address, ProxyConfig, RouteKind, VirtualHost
 from engine.topology.proxy.nginx import COMBINED
@@ -88,7 +89,7 @@ def test_each_failing_site_has_its_own_finding_and_counts():
     assert [(it.check, it.site, it.service, it.summary[:7]) for it in result.findings] == [
         ("traffic.site_errors", it, "shop", f"{it}:") for it in ("a.test", "c.test")
     ]
-    assert [it.is_guess for it in result.failed] == [False, False]
+    assert [it.is_guess for it in result.failed if it.name != UNPROBED_ROUTES] == [False, False]
     assert collector.site_requests == {
         "a.test": (402, 120),
         "b.test": (201, 0),

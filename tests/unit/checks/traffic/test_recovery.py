@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
+from engine.checks.traffic_readings import UNPROBED_ROUTES
 from tests.unit.checks.traffic.test_detection import BROKEN_PAGE, Fault, Site, Visit, change
 
 ROUTE = "GET /issues/:id"
@@ -13,7 +14,7 @@ PAGE_UNUSED = change(lambda it: it.path == "/issues/7", path="/")
 def unrecovered_after(site: Site, seconds: int, fault: Fault | None = None) -> list[str]:
     for _ in range(seconds):
         site.second(fault)
-    return [it.name for it in site.result.failed]
+    return [it.name for it in site.result.failed if it.name != UNPROBED_ROUTES]
 
 
 @pytest.mark.parametrize("fault", [BROKEN_PAGE, change(status=504), change(ms=5_000)])
@@ -54,4 +55,5 @@ def test_an_outage_of_a_quiet_site_never_becomes_normal(is_broken: Callable[[Vis
 def test_a_backend_that_the_log_does_not_name_is_a_guess(server: str, is_guess: bool) -> None:
     site = Site().stays_quiet(60)
     site.finds(7, change(status=502, server=server))
-    assert {(it.service, it.is_guess) for it in site.result.failed} == {("web", is_guess)}
+    failed = (it for it in site.result.failed if it.name != UNPROBED_ROUTES)
+    assert {(it.service, it.is_guess) for it in failed} == {("web", is_guess)}
