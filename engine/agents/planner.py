@@ -230,6 +230,7 @@ class AgentPlanner:
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
         yield from self._cite(incident)
+        yield from self._cite_later_sites(incident)
         yield from self._cite_warning(incident)
         yield from self._identify_cause(incident, now)
         yield from self._report_expired(incident, now)
@@ -326,6 +327,20 @@ class AgentPlanner:
         sources = sources_of(self._window, seen)
         if self._council.law.catalogue.allows(CauseIdentified):
             sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
+        self._said.update(("cited", incident.key, it.digest.hex()) for it in sources)
+        if sources:
+            yield SymptomSourcesCited(incident.key, sources)
+
+    def _cite_later_sites(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
+        """Cite the sites that have joined the incident since it opened, so that notifications name them."""
+        if not (causes_of(incident) and self._council.law.catalogue.allows(CauseIdentified)):
+            return
+        cited = cited_by(self.agent, incident, self._council)
+        new = [it for it in self._findings.unrecorded_sites(incident) if it not in cited]
+        room = max(0, MAX_ITEMS - len(cited))
+        sources = tuple(
+            it for it in new[:room] if self._once("cited", incident.key, it.digest.hex())
+        )
         if sources:
             yield SymptomSourcesCited(incident.key, sources)
 

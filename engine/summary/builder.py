@@ -10,6 +10,7 @@ from engine.changes.verdicts.blame import blamed_changes, cited_change
 from engine.checks.registry import CHECKS
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
@@ -29,6 +30,7 @@ from engine.core.types import (
     IncidentAcknowledged,
     PlanRequested,
     Policy,
+    ServiceName,
     SignalKind,
 )
 from engine.diagnosis.citations import citation_of, cited_id
@@ -50,6 +52,7 @@ from engine.summary.model import (
 )
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
+from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.probe_failures import TLS_CAUSES
 
@@ -135,7 +138,14 @@ def build_summary(
     deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
     in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
     declaration = council.declaration_of(incident.key) if council is not None else None
+    suspects = tuple(
+        replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
+        for it in suspects_of(incident, council, reads, texts)
+    )
     findings = findings_of(incident, council, texts)
+    if council is not None and suspects and suspects[0].is_sure and suspects[0].finding is None:
+        blamed = suspects[0].service
+        findings = tuple(it for it in findings if not _is_other_site(it, blamed, council.manifest))
     # The successes of one site say nothing about another.
     felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
     current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
@@ -152,10 +162,7 @@ def build_summary(
         signs=tuple(describe_anomaly(it, over=is_over) for it in signs)
         or _slowness(incident, over=is_over),
         alerts=seen.alerts,
-        suspects=tuple(
-            replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
-            for it in suspects_of(incident, council, reads, texts)
-        ),
+        suspects=suspects,
         changes=tuple(
             changes_before(incident, council, noticed_ms, seen.commits, seen.what_changed)
         ),
@@ -181,6 +188,18 @@ def build_summary(
         and council is not None
         and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED),
         action_result=manual_action_result(incident, council) if council is not None else "",
+    )
+
+
+def _is_other_site(finding: ShownFinding, blamed: str, manifest: Manifest) -> bool:
+    """Check whether ``finding`` is about a site whose backend only shares its proxy with ``blamed``."""
+    if not (finding.site or failing_sites([finding])):
+        return False
+    proxies = {it.caller for it in manifest.call if it.callee == finding.service}
+    return (
+        blamed not in (*proxies, finding.service)
+        and any(it.caller in proxies and it.callee == blamed for it in manifest.call)
+        and blamed not in with_dependencies((ServiceName(finding.service),), manifest)
     )
 
 

@@ -17,6 +17,7 @@ from engine.checks.traffic.findings import ALL_ROUTES
 from engine.consensus.cluster.finding_refs import (
     check_finding_digest,
     finding_digest,
+    is_visitors,
     machine_subject,
 )
 from engine.consensus.state_machine import IncidentStateMachine
@@ -148,6 +149,9 @@ def ledger_findings(
     if not cited and incident.status is IncidentStatus.OPEN:
         # The first notification can be sent before the agents cite what opened the incident.
         opened_by = {it.signal.service for it in incident.anomalies if is_finding_anomaly(it)}
+        # Of several sites that fail together, only the first is sure to stay in this incident.
+        visited = [it.signal.service for it in incident.anomalies if is_visitors(it.signal.caller)]
+        opened_by -= {*visited} - {*visited[:1]}
         taken = {it for other in council.open_incidents for it in _cited(other, council)}
         for it in (it for digest, it in active.items() if digest not in taken):
             subject = it.service or machine_subject(it.object.node)

@@ -6,7 +6,10 @@ from engine.checks.sites.outages import OWN_STATUSES
 from engine.core.types import ServiceName
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.probe_failures import PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
+
+_BACKEND_FAILURES = frozenset({TIMEOUT, *map(status_reason, (500, 502, 503, 504))})
 
 
 def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset[ServiceName]:
@@ -15,6 +18,28 @@ def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset
     proxy = ServiceName(site.proxy) if site is not None else finding.service
     backends = {finding.service, *finding.affected} - {proxy}
     return with_dependencies(backends, window.manifest) | {proxy}
+
+
+def services_of_other_sites(window: SlidingWindow, backend: ServiceName) -> frozenset[ServiceName]:
+    """Return the backends that the sites of ``backend`` do not need. A proxy has no such sites."""
+    sites = window.checks.sites.values()
+    own = {ServiceName(name) for it in sites if backend in it.callees for name in it.callees}
+    if not own:
+        return frozenset()
+    backends = frozenset(ServiceName(name) for it in sites for name in it.callees)
+    return backends - own - with_dependencies(own, window.manifest)
+
+
+def passes_on_probe_failure(window: SlidingWindow, proxy: str, now_ms: int) -> bool:
+    """Check whether a failing backend of ``proxy`` explains why the user-facing probe of ``proxy`` fails."""
+    failures = window.check_failures.current(now_ms, proxy)
+    if any(it.check != PROBE or it.reason not in _BACKEND_FAILURES for it in failures):
+        return False
+    backends = {
+        name for it in window.checks.sites.values() if it.proxy == proxy for name in it.callees
+    }
+    down = {it.service for it in window.checks.current(now_ms) if it.is_site_outage}
+    return proxy not in down and not down.isdisjoint(backends)
 
 
 def unrelated_backends(

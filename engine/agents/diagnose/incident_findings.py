@@ -20,6 +20,7 @@ from engine.core.types import (
     IncidentKey,
     ServiceName,
     SignalId,
+    SignalKind,
     SourceKind,
     SymptomSource,
 )
@@ -38,7 +39,11 @@ from engine.symptoms.change_suspects import suspected
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
-from engine.symptoms.site_outages import services_behind, unrelated_backends
+from engine.symptoms.site_outages import (
+    services_behind,
+    services_of_other_sites,
+    unrelated_backends,
+)
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -108,6 +113,16 @@ class IncidentFindings:
         found = self.findings_of(incident)
         return [SymptomSource(SourceKind.CHECK, it.service, it.digest) for it in found]
 
+    def unrecorded_sites(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
+        """Return the outages of sites that belong to ``incident``, and that no other incident has recorded."""
+        others = (it for it in self._council.open_incidents if it.key != incident.key)
+        taken = {digest for it in others for digest in self._recorded(it)}
+        return [
+            SymptomSource(SourceKind.CHECK, it.service, it.digest)
+            for it in self.findings_of(incident)
+            if it.is_site_outage and it.digest not in taken
+        ]
+
     def keeps_open(self, incident: IncidentLifecycleState) -> bool:
         """Check whether ``incident`` has a critical finding that no check has cleared, or a deployment to undo.
 
@@ -160,6 +175,11 @@ class IncidentFindings:
         first = next((it.service for it in loud if is_visitors(it.caller)), None)
         if first in down:
             services -= down - {first}
+        if first is not None and (others := services_of_other_sites(self._window, first)):
+            # A proxy's probe and log show the failure of any site, and would make all backends suspects.
+            proxies = {it.proxy for it in self._window.checks.sites.values()}
+            ill = {it.service for it in loud if not it.caller and it.kind is not SignalKind.LOGS}
+            services -= others | (proxies - ill - {first})
         opened_by = known.opened_by if known is not None else frozenset()
         if is_about_findings(incident) and not opened_by:
             recorded = set(self._recorded(incident))

@@ -23,6 +23,7 @@ from engine.summary.model import IncidentSummary
 from engine.summary.phrases import CAUSE_PHRASES, in_tense
 from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.symptoms.recovery import is_external_caller
+from engine.symptoms.site_outages import passes_on_probe_failure
 from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -154,6 +155,11 @@ def _checks(
             is_confirmed=is_repeated or it.reason in NOT_FIXED_BY_RESTART,
             is_initial=not has_changed and checks.since_ms(it) <= opened_ms + FIRST_PROBE_MS,
             is_explained=(it.check == PROBE and _owner(council, it.service) != incident.key)
+            # The probe requests one site, which may be that of another incident.
+            or (
+                len(council.open_incidents) > 1
+                and passes_on_probe_failure(window, it.service, now_ms)
+            )
             or (it.reason in _EFFECTS_OF_WAIT and _waits(window, it.service, now_ms)),
         )
 

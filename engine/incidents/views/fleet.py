@@ -21,6 +21,7 @@ from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
 from engine.symptoms.orchestrator_findings import current_findings
 from engine.symptoms.probe_evidence import user_probe_anomalies
 from engine.symptoms.recovery import ALARM_PERMILLE
+from engine.symptoms.site_outages import passes_on_probe_failure
 from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.request_counts import RequestStep  # noqa: TC001
 from engine.telemetry.samples import HealthCheckResult
@@ -73,6 +74,7 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
     unserved = {
         it.signal.service: it.likelihood_permille
         for it in user_probe_anomalies(window, now_ms, 0, calm)
+        if not passes_on_probe_failure(window, it.signal.service, now_ms)
     }
     excused = {
         it.signal.service for it in user_probe_anomalies(window, now_ms, 0)

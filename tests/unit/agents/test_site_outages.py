@@ -24,10 +24,14 @@ from engine.core.types import (
 )
 from engine.diagnosis.scope import causes_of
 from engine.diagnosis.shared_backends import without_claimed_lines
-from engine.summary.builder import build_summary
-from engine.summary.findings import failing_sites
+from engine.incidents.views.current_failures import current_failures
+from engine.incidents.views.fleet import service_rows
+from engine.stream.state import Health
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.findings import failing_sites, findings_of
 from engine.summary.formatting import headline
 from engine.symptoms.site_outages import only_site_of
+from engine.telemetry.probe_failures import status_reason
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
@@ -248,3 +252,72 @@ def test_a_quiet_sites_incident_ends_when_its_probe_covers_the_failed_visits(ser
     server.heal()
     server.run(40)
     assert server.incidents[0].status.is_closed is is_probed
+
+
+def blamed_sites(server, seconds):
+    """Run, and return each site that a summary has shown, with the service that its incident ends up blaming."""
+    shown = set()
+    for _ in range(seconds):
+        server.run(1)
+        for it in server.council.open_incidents:
+            shown |= {(site, it.key) for site in failing_sites(findings_of(it, server.council))}
+    return {(site, *causes_of(server.council.incidents[key])) for site, key in shown}
+
+
+@pytest.mark.parametrize("probe_delay_s", [0, 9])
+def test_overlapping_outages_pair_each_site_with_its_own_backend(server, probe_delay_s):
+    server.kill(WEB)
+    server.probe_failure = status_reason(504)
+    server.run(3)
+    fail(server, "wiki.test", 504)
+    early = blamed_sites(server, probe_delay_s)
+    fail(server, "shop.test", 502)
+
+    found = blamed_sites(server, 50) | {it for it in early if len(it) == 2}
+    assert {it for it in found if len(it) == 2} - {("wiki.test", WIKI)} == {("shop.test", WEB)}
+    assert open_sites(server) == [["shop.test"], ["wiki.test"]]
+
+
+def test_a_site_that_joins_an_incident_later_is_named(server):
+    server.kill(DB)
+    fail(server, "shop.test", 500)
+    server.run(20)
+    fail(server, "admin.test", 500)
+    server.run(20)
+
+    assert open_sites(server) == [["admin.test", "shop.test"]]
+
+
+def test_a_headline_omits_a_site_that_does_not_lead_to_the_blamed_service(server):
+    fail(server, "wiki.test", 500)
+    server.run(20)
+    earlier = findings_of(server.incidents[0], server.council)
+    server.kill(WORKER)
+    fail(server, "admin.test", 502)
+    server.run(30)
+
+    summary = build_summary(server.incidents[1], server.council, SummaryContext(findings=earlier))
+    assert headline(summary).startswith("admin.test: worker crashed")
+
+
+@pytest.mark.parametrize(("service", "health"), [(WEB, Health.OK), (PROXY, Health.BROKEN)])
+def test_a_proxy_that_passes_on_its_backends_failure_is_not_failing(server, service, health):
+    server.probe_failure = status_reason(502)
+    fail(server, "shop.test", 502, service)
+    server.run(12)
+
+    assert service_rows(server.windows[0], server.now_ms)[PROXY].health is health
+
+
+def test_the_failed_probe_of_one_site_is_no_new_failure_in_the_incident_of_another(server):
+    server.probe_failure = status_reason(500)
+    fail(server, "shop.test", 500)
+    server.run(20)
+    fail(server, "wiki.test", 500)
+    server.run(30)
+
+    wiki, machine = server.incidents[1], server.council
+    failures = current_failures(
+        wiki, machine, server.windows[0], build_summary(wiki, machine), 0, server.now_ms, None
+    )
+    assert [it.is_explained for it in failures if it.service == PROXY] == [True]
