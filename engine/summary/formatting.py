@@ -4,6 +4,8 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
+from msgspec.structs import replace
+
 from engine.checks import wording
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -209,10 +211,17 @@ def describe_impact(account: IncidentSummary) -> str:
         return f"{request_name(felt.subject)} succeed again"
     has_share = felt.permille >= MIN_IMPACT_PERMILLE and not felt.is_probe_only
     share = f"{format_impact_share(felt)} of " if has_share else ""
+    if has_share and _is_share_of_all_sites(account):
+        felt = replace(felt, subject="all monitored")
     lasted = (
         f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""
     )
     return f"{share}{describe_what_fails(felt, over=account.is_over)}{lasted}"
+
+
+def _is_share_of_all_sites(account: IncidentSummary) -> bool:
+    """Check whether a share of user requests would be mistaken for that of the sites in the headline."""
+    return account.felt.subject == EXTERNAL_CALLER and bool(_host_names(account))
 
 
 def _has_recovered(account: IncidentSummary) -> bool:
@@ -251,10 +260,14 @@ def short_headline(account: IncidentSummary) -> str:
     return _with_sites(account, _short_problem(account))
 
 
+def _host_names(account: IncidentSummary) -> list[str]:
+    logged = sorted({it.site for it in account.findings} - {""})
+    return [it for it in failing_sites(account.findings) or logged or [account.site] if "." in it]
+
+
 def _with_sites(account: IncidentSummary, text: str) -> str:
     """Begin a headline with the host names of the affected sites."""
-    logged = sorted({it.site for it in account.findings} - {""})
-    names = [it for it in failing_sites(account.findings) or logged or [account.site] if "." in it]
+    names = _host_names(account)
     if not names:
         return text
     if not text[1:2].isupper():
@@ -334,7 +347,8 @@ def describe_losses(account: IncidentSummary) -> str:
     if felt.is_counted:
         share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
         least = "at least " if felt.is_lower_bound else ""
-        return f"{least}{felt.failed:,} of {felt.asked:,} user requests failed ({share})"
+        whose = "monitored" if _is_share_of_all_sites(account) else "user"
+        return f"{least}{felt.failed:,} of {felt.asked:,} {whose} requests failed ({share})"
     if felt.failed:
         of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
         return f"about {format_approximate(felt.failed)}{of_all} user requests failed"

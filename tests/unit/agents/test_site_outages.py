@@ -8,7 +8,7 @@ from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
-from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, CallSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     Citation,
@@ -29,7 +29,8 @@ from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
 from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.findings import failing_sites, findings_of
-from engine.summary.formatting import headline
+from engine.summary.formatting import describe_losses, headline
+from engine.summary.model import UserImpact
 from engine.symptoms.site_outages import only_site_of
 from engine.telemetry.probe_failures import status_reason
 from engine.topology import model
@@ -321,3 +322,15 @@ def test_the_failed_probe_of_one_site_is_no_new_failure_in_the_incident_of_anoth
         wiki, machine, server.windows[0], build_summary(wiki, machine), 0, server.now_ms, None
     )
     assert [it.is_explained for it in failures if it.service == PROXY] == [True]
+
+
+def test_a_share_after_a_host_name_does_not_pass_for_that_sites_share(server):
+    server.kill(WEB)
+    fail(server, "shop.test", 502)
+    server.run(20)
+    felt = UserImpact(EXTERNAL_CALLER, 200, failed=20, asked=100, is_counted=True)
+    summary = build_summary(server.incidents[0], server.council, SummaryContext(felt=felt))
+
+    assert headline(summary).startswith("shop.test: 20% of all monitored requests fail: web")
+    assert describe_losses(summary) == "20 of 100 monitored requests failed (20%)"
+    assert headline(replace(summary, findings=())).startswith("20% of user requests fail")
