@@ -24,6 +24,10 @@ _ACTION = re.compile(
     r"(?i)hook|deploy|build|cron|trigger|callback|notify|logout|purge|flush|clear|reset|restart"
     r"|reload|update|sync|backup|delete|shutdown|well-known|\b(?:run|pull|ping|stop|start)\b"
 )
+_PROGRAM_ACTION = re.compile(
+    _ACTION.pattern + r"|reboot|poweroff|halt|wake|send|install|upgrade|migrat|clean|import|export"
+)
+"""The same for a single program, which any request runs."""
 
 
 class PageTarget(NamedTuple):
@@ -113,9 +117,10 @@ def _is_mount(route: Route) -> bool:
 def _is_worth_probing(mount: Route, entry_path: str, front: Route | None) -> bool:
     """Check whether a mount is an application of its own, at which a GET is no action."""
     is_front = front is not None and front.path == "/" and replace(mount, path="/") == front
-    program, suffix = posixpath.splitext(posixpath.basename(mount.directory))
+    program, suffix = posixpath.splitext(posixpath.basename(mount.directory.rstrip("/")))
+    is_program = suffix in _SCRIPT_SUFFIXES or (mount.is_embedded and suffix != ".wsgi")
     is_action = _ACTION.search(mount.path) or (
-        suffix in _SCRIPT_SUFFIXES and _ACTION.search(program)
+        is_program and (suffix == ".sh" or _PROGRAM_ACTION.search(f"{mount.path} {program}"))
     )
     return bool(entry_path or mount.is_embedded) and not (is_front or is_action)
 

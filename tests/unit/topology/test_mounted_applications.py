@@ -123,3 +123,18 @@ def test_the_mounts_of_nginx_are_probed(tmp_path, text, expected):
     text = text.replace("POOL", "fastcgi_pass 127.0.0.1:9001;")
     text = f"http {{ server {{ server_name a.test; root /www; {text} }} }}"
     assert probes(read(tmp_path, {MAIN: text})) == expected
+
+
+@pytest.mark.parametrize(
+    "mount",
+    [
+        "/go /cgi/deploy",
+        "/go /cgi/deploy.sh/",
+        "/go /cgi/purge.rb",
+        "/go /cgi/open-gate.sh",
+        "/reboot /cgi/a.cgi",
+        "/go /cgi/send-newsletter.php",
+    ],
+)
+def test_a_program_that_may_be_an_action_is_not_probed(tmp_path, mount):
+    assert probes(apache(tmp_path, f"ScriptAlias {mount}")) == {"/": ""}
