@@ -100,11 +100,13 @@ def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]
     further = []
     for target in mounts.values():
         upstreams = target.route.upstreams if target.route else ()
-        if (
-            all(it.path != target.path for it in found.values())
-            and found.setdefault(upstreams, target) is not target
-        ):
+        if any(it.path == target.path for it in found.values()):
+            continue
+        if upstreams in found:
             further.append(target)
+        else:
+            # Nothing else checks this backend, and an API may refuse every probe while it works.
+            found[upstreams] = target._replace(is_mount=not upstreams)
     return [*found.values(), *further][:MAX_PATHS]
 
 

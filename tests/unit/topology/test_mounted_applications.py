@@ -138,3 +138,10 @@ def test_the_mounts_of_nginx_are_probed(tmp_path, text, expected):
 )
 def test_a_program_that_may_be_an_action_is_not_probed(tmp_path, mount):
     assert probes(apache(tmp_path, f"ScriptAlias {mount}")) == {"/": ""}
+
+
+def test_the_only_probe_of_a_backend_counts_although_it_gets_no_page(tmp_path):
+    mounts = "".join(f"location /{it}/ {{ fastcgi_pass {FPM}; }}" for it in ("api", "more"))
+    text = f"http {{ server {{ server_name a.test; root /www; {mounts} }} }}"
+    targets = page_targets(mapped(read(tmp_path, {MAIN: text})).sites[0], ())
+    assert [it.path for it in targets if not it.is_mount] == ["/", "/api/"]
