@@ -15,6 +15,8 @@ from engine.topology.proxy.files import CLOCK_TICK_NS, ConfigFiles
 
 MAX_ENTRIES = 5_000
 """The limit for one search. It reads the upper levels first, where applications have their scripts."""
+MAX_SEARCH_CPU_S = 0.5
+"""A site's owner can make each entry expensive with long chains of links."""
 MAX_CACHED = 4_096
 SEARCH_AGAIN_S = 300.0
 """The age at which a result expires. A change of the directory's own entries ends it at once."""
@@ -83,7 +85,10 @@ class ServedContents:
         if not query.directory.startswith("/"):
             return None
         pending, left, is_complete = deque([query.directory]), MAX_ENTRIES, True
+        deadline_s = time.thread_time() + MAX_SEARCH_CPU_S
         while pending and left:
+            if time.thread_time() > deadline_s:
+                return None
             path = pending.popleft()
             try:
                 with os.scandir(self._files.resolve(path)) as listing:

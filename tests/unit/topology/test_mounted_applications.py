@@ -1,5 +1,7 @@
 """Which sites have a PHP or embedded application, and at which paths it is probed."""
 
+import time
+
 import pytest
 
 from engine.checks.sites.targets import page_targets
@@ -145,3 +147,14 @@ def test_the_only_probe_of_a_backend_counts_although_it_gets_no_page(tmp_path):
     text = f"http {{ server {{ server_name a.test; root /www; {mounts} }} }}"
     targets = page_targets(mapped(read(tmp_path, {MAIN: text})).sites[0], ())
     assert [it.path for it in targets if not it.is_mount] == ["/", "/api/"]
+
+
+def test_long_chains_of_links_do_not_hold_up_the_map(tmp_path):
+    (tmp_path / "www/d").mkdir(parents=True)
+    for number in range(20):
+        (tmp_path / f"www/{number}").symlink_to("d/../" * 800 + str(number + 1))
+    for number in range(200):
+        (tmp_path / f"www/link-{number}").symlink_to("0")
+    started_s = time.thread_time()
+    assert PATTERN in routes(apache(tmp_path, "").hosts[0])
+    assert time.thread_time() - started_s < 3
