@@ -74,7 +74,9 @@ class UnitReader:
                 seen = state_from_systemd(binding.unit, properties, booted_ms, down)
                 seen = _with_processes(binding, properties, seen, booted_ms)
                 seen = await self._complete(binding, seen)
-                if has_runtime_limit(properties):
+                # The journal can lag, and then ends with an earlier exit.
+                may_be_planned = properties.get("Result", "success") in ("success", "timeout")
+                if may_be_planned and has_runtime_limit(properties):
                     seen = await self._with_planned_exit(binding, seen)
                 found[service] = seen
             except StateUnavailableError as error:

@@ -55,3 +55,8 @@ def test_a_later_failure_is_not_planned(look, later):
 def test_a_unit_that_is_not_started_again_has_failed(look):
     seen = look({"ActiveState": "failed", "Result": "timeout"}, [LIMIT, failure("a")])
     assert (seen.exit, seen.phase) == ("timeout", OrchestratorPhase.NONE)
+
+
+def test_a_crash_that_the_journal_does_not_show_yet_is_not_planned(look):
+    seen = look({**WAITING, "Result": "exit-code"}, [LIMIT, failure("a")])
+    assert seen.phase is OrchestratorPhase.RETRYING
