@@ -3,6 +3,8 @@
 import re
 
 _SPELLING = re.compile(r"[\w.@ -]*\w[\w.@ -]*")
+_MACHINE = re.compile(r"host-[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
+"""The subject of a node's incidents, which some commands accept in place of a service."""
 
 
 def service_argument(typed: str) -> str:
@@ -12,4 +14,6 @@ def service_argument(typed: str) -> str:
     """
     from engine.config.services import internal_name
 
+    if _MACHINE.fullmatch(typed):
+        return typed
     return internal_name(typed) if len(typed) <= 200 and _SPELLING.fullmatch(typed) else typed

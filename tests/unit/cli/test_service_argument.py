@@ -25,3 +25,8 @@ def test_the_spelling_of_the_settings_names_the_service(written):
 @pytest.mark.parametrize("typed", ["", "web*", "../web", "--"])
 def test_other_text_does_not_become_the_name_of_a_service(typed):
     assert service_argument(typed) == typed
+
+
+@pytest.mark.parametrize("typed", ["host-Web1", "host-DB_2"])
+def test_the_name_of_a_machine_keeps_its_spelling(typed):
+    assert service_argument(typed) == typed
