@@ -1,12 +1,10 @@
 """The ``[notify]`` checks of ``doctor``: would notifications be delivered? Nothing is sent."""
 
-import os
-import pwd
 from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.process_view import ProcessView
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -102,22 +100,26 @@ def examine_notify(
 def unusable_secret(tell: NotifyConfig, notifier_pid: int) -> DoctorFinding | None:
     """Return the first secret that the running notifier needs and cannot read.
 
-    The secrets of a notifier that belongs to another user are not checked.
+    The notifier may have its own user, home directory and mounts. Only that user and root can check.
     """
-    process = Path(f"/proc/{notifier_pid}")
     try:
-        entries = os.fsdecode((process / "environ").read_bytes()).split("\0")
-        if process.stat().st_uid != os.geteuid():
-            return None
+        notifier = ProcessView(notifier_pid)
     except OSError:
         return None
-    environment = {name: value for name, _, value in (it.partition("=") for it in entries)}
-    home = Path(environment.get("HOME") or pwd.getpwuid(os.geteuid()).pw_dir)
-    default = Path(environment.get("XDG_CONFIG_HOME") or home / ".config") / "incident-commander"
-    secrets = Secrets(tell.secrets or str(default), environment)
-    ways = NotifierProcessConfig(tell).ways
-    found = (it for way in ways for it in _required_secrets(way, tell, secrets))
-    return next((it for it in found if it.status is not DoctorStatus.OK), None)
+    folder = notifier.config_directory(tell.secrets)
+    for way in NotifierProcessConfig(tell).ways:
+        for name in _needed_secrets(way, tell):
+            if notifier.environment.get(variable_of(name), "").strip():
+                continue
+            if problem := notifier.secret_file_problem(folder / name):
+                return DoctorFinding(
+                    f"notify {way}",
+                    DoctorStatus.MISSING,
+                    f"the notifier cannot use the secret {name}: {problem}",
+                    f"write it to {folder / name}, with the owner {notifier.user} and mode 0600, "
+                    "or name another directory with secrets in [notify]",
+                )
+    return None
 
 
 def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
@@ -126,7 +128,7 @@ def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
         yield from _check_channel(HANDOVER, NotifyConfig(), Secrets())
 
 
-def _required_secrets(way: str, tell: NotifyConfig, secrets: Secrets) -> list[DoctorFinding]:
+def _needed_secrets(way: str, tell: NotifyConfig) -> list[str]:
     needed = list(_CHANNEL_SECRETS.get(way, _ChannelSecrets()).needed)
     if way == "webhook" and tell.webhook is True:
         needed.append("webhook-url")
@@ -134,12 +136,12 @@ def _required_secrets(way: str, tell: NotifyConfig, secrets: Secrets) -> list[Do
         needed.append("ntfy-url")
     if way == "mail" and tell.smtp.user:
         needed.append("smtp-password")
-    return [_secret(f"notify {way}", name, secrets) for name in needed]
+    return needed
 
 
 def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
     wants = _CHANNEL_SECRETS.get(way, _ChannelSecrets())
-    found = _required_secrets(way, tell, secrets)
+    found = [_secret(f"notify {way}", name, secrets) for name in _needed_secrets(way, tell)]
     if way == "command" and (objection := objection_to(tell.command)):
         found.append(
             DoctorFinding(

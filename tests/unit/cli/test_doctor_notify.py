@@ -1,6 +1,8 @@
 """``doctor`` reports what a notification channel lacks, and sends nothing."""
 
+import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -98,6 +100,26 @@ def test_the_secrets_of_a_running_notifier_are_found_as_it_finds_them(tmp_path: 
         assert str(key) in unusable_secret(settings, notifier.pid).mend
         key.write_text("x")
         key.chmod(0o644)
-        assert "chmod 600" in unusable_secret(settings, notifier.pid).mend
+        assert "other users can read" in unusable_secret(settings, notifier.pid).detail
         key.chmod(0o600)
         assert unusable_secret(settings, notifier.pid) is None
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can start a process as another user")
+def test_a_notifier_with_its_own_user_must_reach_and_own_its_secrets() -> None:
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as folder,
+        subprocess.Popen(["/bin/cat"], env={}, user=65534, group=65534, bufsize=0, **pipes) as it,
+    ):
+        it.stdin.write(b"\n")
+        it.stdout.readline()
+        settings = NotifyConfig(slack="#incidents", secrets=folder)
+        token = Path(folder, "slack-bot-token")
+        token.touch(0o600)
+        token.write_text("x")
+        assert f"cannot enter {folder}" in unusable_secret(settings, it.pid).detail
+        token.parent.chmod(0o755)
+        assert "does not belong to" in unusable_secret(settings, it.pid).detail
+        os.chown(token, 65534, -1)
+        assert unusable_secret(settings, it.pid) is None
