@@ -179,7 +179,7 @@ class RecoveryEvidence:
         return max(times, default=known_ms)
 
     def _last_success_ms(self, service: ServiceName, now_ms: int) -> int:
-        """Return when a health check, call or logged request of ``service`` last succeeded, or 0."""
+        """Return when a health check, site probe, call or logged request of ``service`` last succeeded, or 0."""
         window, since_ms = self._window, now_ms - WINDOW_MS
         calls = (
             step.begin_ms - series.lag_ms
@@ -194,7 +194,14 @@ class RecoveryEvidence:
             if service in (it.service, it.target) and it.requests > 2 * it.failed
         )
         _, healthy = window.health_ms(service)
-        return max((self._served_ms.get(service, 0), *healthy, *calls, *requests))
+        behind = {
+            name
+            for it in window.checks.sites.values()
+            if it.proxy == service
+            for name in it.callees
+        }
+        probes = (window.checks.site_recovered_ms.get(it, 0) for it in (service, *behind))
+        return max((self._served_ms.get(service, 0), *healthy, *calls, *requests, *probes))
 
     def _called_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
         """Return the services whose failed calls, in traces or request metrics, opened ``incident``."""

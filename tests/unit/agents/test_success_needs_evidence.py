@@ -116,6 +116,17 @@ def test_a_log_that_falls_silent_is_a_recovery_only_with_a_later_success(
     assert is_unverified(site) is not has_requests
 
 
+@pytest.mark.parametrize("recovered", [WORKER, WEB])
+def test_a_site_that_comes_back_is_such_a_success_for_its_own_service(recovered):
+    site = Site()
+    site.run(40, step_s=4)
+    log(site, ("Name or service not known", "name-not-resolved"), 30, WORKER)
+    for window in site.windows:
+        window.checks.site_recovered_ms[recovered] = site.now_ms + 2_000
+    site.run(100, step_s=4)
+    assert is_unverified(site) is (recovered != WORKER)
+
+
 @pytest.mark.parametrize("hours", [1, 6])
 def test_a_slow_route_that_gets_a_new_mean_has_not_recovered(hours: int) -> None:
     site = restart_and_heal(failing_site(replace(CART, status=0, age_ms=hours * 3_600_000)))
