@@ -12,6 +12,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import ImpactMeasured, IncidentKey, ServiceName
 from engine.diagnosis.scope import IncidentScope, causes_of
 from engine.diagnosis.timing import LEAD_MS
+from engine.symptoms.site_outages import services_of_other_sites
 from engine.telemetry.request_counts import RequestStep
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -36,6 +37,8 @@ class _IncidentImpact(msgspec.Struct):
     """The services whose failed requests belong to the incident."""
     dependents: frozenset[str] = frozenset()
     """The incident's causes and their callers. A few of their requests may fail unnoticed by detection."""
+    other_sites: frozenset[str] = frozenset()
+    """The backends that only share a proxy with the incident's causes."""
     is_felt: bool = False
     """Whether anything other than failed requests in an access log shows that users were affected."""
     tallies: dict[str, _Tally] = {}
@@ -66,6 +69,8 @@ class ImpactMeter:
             if key in felt:
                 impact.services |= felt[key].shows_at | felt[key].suspects
             causes = causes_of(self._council.incidents[key])
+            apart = [services_of_other_sites(self._window, it) for it in causes]
+            impact.other_sites = frozenset.intersection(*apart) if apart else frozenset()
             impact.dependents = impact.dependents.union(
                 causes, *map(self._window.manifest.callers_of, causes)
             )
@@ -99,6 +104,7 @@ class ImpactMeter:
 
     def _add(self, step: RequestStep) -> None:
         begun = [it for it in self._impacts.values() if step.at_ms > it.from_ms - DETECTION_MS]
+        begun = [it for it in begun if step.target not in it.other_sites]
         owners = [it for it in begun if step.target in it.services] or [
             it for it in begun if step.target in it.dependents and step.at_ms < it.from_ms + LEAD_MS
         ]

@@ -16,6 +16,7 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
+    ImpactMeasured,
     MaintenanceStarted,
     MuteKind,
     MuteStarted,
@@ -334,3 +335,18 @@ def test_a_share_after_a_host_name_does_not_pass_for_that_sites_share(server):
     assert headline(summary).startswith("shop.test: 20% of all monitored requests fail: web")
     assert describe_losses(summary) == "20 of 100 monitored requests failed (20%)"
     assert headline(replace(summary, findings=())).startswith("20% of user requests fail")
+
+
+def test_the_failed_visits_of_one_site_are_not_counted_for_the_incident_of_another(server):
+    server.failing_per_s = 5
+    fail(server, "shop.test", 500)
+    server.run(20)
+    fail(server, "wiki.test", 500)
+    server.run(30)
+    server.heal()
+    server.run(60, step_s=2)
+
+    counted = {
+        it.incident for it in server.submitted if isinstance(it, ImpactMeasured) and it.failed
+    }
+    assert counted == {server.incidents[0].key}
