@@ -30,7 +30,7 @@ INTERVAL_MS = 15_000
 """Time between readings of a server. Each logs in again, so that no idle session blocks DROP DATABASE."""
 MAX_INTERVAL_MS = 60_000
 RESTART_INTERVAL_MS = 3_000
-"""After a service has restarted, as in a deployment, the schemas are read again this soon."""
+"""The schemas are read again this soon after a restart, as in a deployment, and during an outage."""
 
 _PG_DATABASES = f"""
 SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
@@ -165,7 +165,9 @@ class SchemaObserver(Observer):
             if kind is StoreType.POSTGRES or kind is StoreType.MYSQL:
                 server = self._servers.setdefault(name, _Server())
                 is_routine = server.pids == pids
-                wait_ms = max(INTERVAL_MS, server.rest_ms) if is_routine else RESTART_INTERVAL_MS
+                is_urgent = context.deep and not server.problem
+                interval_ms = RESTART_INTERVAL_MS if is_urgent else INTERVAL_MS
+                wait_ms = max(interval_ms, server.rest_ms) if is_routine else RESTART_INTERVAL_MS
                 if not 0 <= context.now_ms - server.read_ms < wait_ms:
                     server.pids = pids
                     self._refresh(name, kind, server, context)

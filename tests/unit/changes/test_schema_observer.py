@@ -53,6 +53,25 @@ def test_postgres_shows_a_migration_only_when_it_commits_and_ignores_routine_wor
             }
 
 
+def test_an_outage_makes_the_next_reading_due_sooner(monkeypatch):
+    monkeypatch.setattr("engine.changes.read.schemas.REST_FACTOR", 0)
+    with postgres() as (process, port):
+        observer, services = (
+            SchemaObserver({}, None),
+            (ServiceTarget(name="db", pids=(process.pid,)),),
+        )
+
+        def has_table(after_ms, deep=False):
+            context = CheckContext(now_ms=10**6 + after_ms, services=services, deep=deep)
+            return any(b"orders" in it.content for it in observer.read(context, {}).parts)
+
+        assert not has_table(0)
+        with closing(pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port)) as db:
+            db.run("CREATE TABLE orders (id int)")
+        assert not has_table(5_000)
+        assert has_table(5_000, deep=True)
+
+
 @test_mysql.pytestmark[1]
 def test_mysql_shows_a_migration_only_when_it_has_ended(server):  # noqa: F811
     read = reader(server.pid, server.paths.credentials)
