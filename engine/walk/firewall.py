@@ -1,0 +1,481 @@
+"""Evaluation of iptables and nftables rules for the first packet of a TCP connection. No I/O.
+
+A match is true, false or unknown (None). A rule is reported only if the packet is blocked
+whatever the unknown matches turn out to be.
+"""
+
+import json
+import re
+import shlex
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import partial
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+from typing import Any, NamedTuple
+
+MAX_RULES = 20_000
+"""The limit for the rules in one dump, and for the rules that one base chain visits."""
+MAX_JUMP_DEPTH = 16
+"""The size of the jump stack of nftables."""
+
+Address = IPv4Address | IPv6Address
+
+_NOT_PUBLIC = tuple(
+    ip_network(it)
+    for it in (
+        *("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"),
+        *("172.16.0.0/12", "192.168.0.0/16", "224.0.0.0/3", "::/127", "fc00::/7", "fe80::/10"),
+        "ff00::/8",
+    )
+)
+_WORD = re.compile(r'"((?:[^"\\]|\\.)*)"|(\S+)')
+_KNOWN_MODULES = {"tcp", "multiport", "conntrack", "state", "owner", "addrtype", "iprange"}
+_PASSIVE_TARGETS = {"", "LOG", "NFLOG", "ULOG", "AUDIT", "MARK", "CONNMARK", "SET", "TCPMSS"}
+_PASSIVE_STATEMENTS = {"counter", "log", "comment", "continue"}
+_OPTION_FIELDS = {
+    "-s": "saddr",
+    "-d": "daddr",
+    "--src-range": "saddr",
+    "--dst-range": "daddr",
+    "-p": "l4proto",
+    "-i": "iifname",
+    "-o": "oifname",
+    "--dport": "dport",
+    "--dports": "dport",
+    "--ctstate": "state",
+    "--state": "state",
+    "--uid-owner": "skuid",
+    "--dst-type": "daddr type",
+    "--src-type": "saddr type",
+}
+_TCP_FLAGS = {"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128}
+_SYN = _TCP_FLAGS["syn"]
+
+
+class BlockingRule(NamedTuple):
+    text: str
+    """The rule as the tool prints it, with its chain, or "the policy DROP of chain INPUT"."""
+    list_command: str
+    """A read-only command that shows the rule."""
+    delete_command: str
+    """The shell command that removes only this rule. It is empty for a policy."""
+
+
+class Packet(NamedTuple):
+    """The SYN packet of a new TCP connection."""
+
+    version: int
+    source: Address | None
+    destination: Address | None
+    port: int
+    uid: int | None = None
+    interface: str | None = None
+    """None stands for an unknown interface other than ``lo``."""
+    is_inbound: bool = False
+    """Whether the packet comes from an arbitrary public client."""
+
+
+class _Action(Enum):
+    CONTINUE = auto()
+    PASS = auto()
+    """The packet may be accepted or, in a NAT chain, may get another destination."""
+    BLOCK = auto()
+    RETURN = auto()
+    JUMP = auto()
+    GOTO = auto()
+
+
+_Match = Callable[[Packet], bool | None]
+
+
+class _Rule(NamedTuple):
+    matches: Sequence[_Match]
+    action: _Action
+    target: str
+    report: BlockingRule
+
+
+@dataclass
+class Chain:
+    hook: str = ""
+    is_nat: bool = False
+    priority: int = 0
+    drop_policy: BlockingRule | None = None
+    rules: list[_Rule] = field(default_factory=list)
+
+
+@dataclass
+class Table:
+    family: str
+    name: str
+    chains: dict[str, Chain] = field(default_factory=dict)
+
+
+def find_blocking_rule(tables: Iterable[Table], packet: Packet) -> BlockingRule | None:
+    """Return the rule that certainly blocks a packet, or None.
+
+    The result is also None if a NAT rule may redirect the packet, as for a port that Docker
+    publishes, because the filter chains then see another destination.
+    """
+    families = ("inet", "ip" if packet.version == 4 else "ip6")
+    chains = [(t, it) for t in tables if t.family in families for it in t.chains.values()]
+    chains.sort(key=lambda it: it[1].priority)
+
+    def outcomes(hook: str, *, is_nat: bool) -> Iterator[BlockingRule | _Action | None]:
+        # The sender's user is known only on the way out.
+        seen = packet if hook == "output" else packet._replace(uid=None)
+        for table, chain in chains:
+            if (chain.hook, chain.is_nat) == (hook, is_nat):
+                outcome = _Traversal(table, seen).run(chain)
+                yield chain.drop_policy if outcome is _Action.RETURN else outcome
+
+    if _Action.PASS in outcomes("prerouting" if packet.is_inbound else "output", is_nat=True):
+        return None
+    hooks = [] if packet.is_inbound else ["output"]
+    if packet.is_inbound or packet.interface == "lo":
+        hooks.append("input")
+    # An accept verdict ends only its own base chain. Every other base chain can still block.
+    found = (it for hook in hooks for it in outcomes(hook, is_nat=False))
+    return next((it for it in found if isinstance(it, BlockingRule)), None)
+
+
+class _Traversal:
+    """The path of one packet through a base chain and the chains to which it jumps."""
+
+    def __init__(self, table: Table, packet: Packet) -> None:
+        self._table, self._packet, self._rules_left = table, packet, MAX_RULES
+
+    def run(self, chain: Chain | None, depth: int = 0) -> BlockingRule | _Action:
+        """Return the blocking rule, PASS, or RETURN if the calling chain has to decide."""
+        if chain is None or depth > MAX_JUMP_DEPTH:
+            return _Action.PASS
+        may_have_returned = False
+        for rule in chain.rules:
+            self._rules_left -= 1
+            if self._rules_left < 0:
+                return _Action.PASS
+            matched = _all(it(self._packet) for it in rule.matches)
+            if matched is False:
+                continue
+            outcome = self._apply(rule, depth)
+            if outcome is _Action.PASS:
+                return outcome
+            if matched and outcome is not _Action.CONTINUE:
+                return _Action.RETURN if may_have_returned else outcome
+            may_have_returned |= outcome is _Action.RETURN
+        return _Action.RETURN
+
+    def _apply(self, rule: _Rule, depth: int) -> BlockingRule | _Action:
+        if rule.action not in (_Action.JUMP, _Action.GOTO):
+            return rule.report if rule.action is _Action.BLOCK else rule.action
+        outcome = self.run(self._table.chains.get(rule.target), depth + 1)
+        is_back = outcome is _Action.RETURN and rule.action is _Action.JUMP
+        return _Action.CONTINUE if is_back else outcome
+
+
+def _all(results: Iterable[bool | None]) -> bool | None:
+    found = set(results)
+    return False if False in found else None if None in found else True
+
+
+def _any(results: Iterable[bool | None]) -> bool | None:
+    found = set(results)
+    return True if True in found else None if None in found else False
+
+
+def _unknown(_: Packet) -> None:
+    return None
+
+
+def _match(name: str, values: Sequence[str], is_negated: bool, packet: Packet) -> bool | None:
+    try:
+        result = _any(_has_value(packet, name, it) for it in values)
+    except ValueError:
+        return None
+    return None if result is None else result != is_negated
+
+
+def _has_value(packet: Packet, name: str, value: str) -> bool | None:
+    """Compare a field, by its nftables name, with a value, a network or a range ``low-high``."""
+    match name:
+        case "saddr":
+            return _has_address(packet.source, value, is_public=packet.is_inbound)
+        case "daddr":
+            return _has_address(packet.destination, value, is_public=False)
+        case "dport" | "skuid":
+            number = packet.port if name == "dport" else packet.uid
+            low, _, high = value.partition("-")
+            return None if number is None else int(low) <= number <= int(high or low)
+        case "iif" | "oif" | "iifname" | "oifname":
+            if packet.interface is None:
+                return False if value == "lo" else None
+            is_prefix = value.endswith("*") and packet.interface.startswith(value[:-1])
+            return is_prefix or packet.interface == value
+        case "l4proto":
+            return value in ("tcp", "6", "all")
+        case "nfproto":
+            return value == f"ipv{packet.version}"
+        case "state":
+            return value.lower() == "new"
+        case "daddr type" | "saddr type":
+            is_source = name == "saddr type"
+            is_local = packet.interface == "lo" or packet.is_inbound != is_source
+            return value.lower() == ("local" if is_local else "unicast")
+        case "syn":
+            return value == "true"
+        case _:
+            return None
+
+
+def _has_address(address: Address | None, value: str, *, is_public: bool) -> bool | None:
+    first, is_range, last = value.partition("-")
+    if is_range:
+        low, high = ip_address(first), ip_address(last)
+    else:
+        network = ip_network(value, strict=False)
+        if network.prefixlen == 0:
+            return True
+        low, high = network[0], network[-1]
+    if address is not None:
+        return address.version == low.version and int(low) <= int(address) <= int(high)
+    is_excluded = any(low in it and high in it for it in _NOT_PUBLIC if is_public or it.is_loopback)
+    return False if is_excluded else None
+
+
+def parse_iptables(dump: str, program: str = "iptables") -> list[Table]:
+    """Parse the filter and NAT tables in the output of ``iptables-save`` or ``ip6tables-save``.
+
+    ``program`` is the command that manages these rules, such as ``ip6tables-legacy``.
+
+    Raises:
+        ValueError: The dump has too many rules or is malformed.
+    """
+    if dump.count("\n-A ") > MAX_RULES:
+        raise ValueError(f"The rule set has more than {MAX_RULES} rules")
+    tables: list[Table] = []
+    for name, body in re.findall(r"(?ms)^\*(filter|nat)\n(.*?)^COMMIT$", dump):
+        table = Table("ip6" if program.startswith("ip6") else "ip", name)
+        for chain, policy in re.findall(r"(?m)^:(\S+) (\S+)", body):
+            text = f"the policy DROP of chain {chain}"
+            report = BlockingRule(text, shlex.join([program, "-S", chain]), "")
+            hook = "" if policy == "-" else chain.lower()
+            table.chains[chain] = Chain(
+                hook, name == "nat", drop_policy=report if policy == "DROP" else None
+            )
+        for line, chain in re.findall(r"(?m)^(-A (\S+).*)$", body):
+            rule = _iptables_rule(line.rstrip(), table, program)
+            table.chains.setdefault(chain, Chain()).rules.append(rule)
+        tables.append(table)
+    return tables
+
+
+def _iptables_rule(line: str, table: Table, program: str) -> _Rule:
+    words = [bare or re.sub(r"\\(.)", r"\1", quoted) for quoted, bare in _WORD.findall(line)]
+    matches: list[_Match] = []
+    module, target, is_goto = "tcp", "", False
+    for option, values, is_negated in _options(words[2:]):
+        if option in ("-j", "-g"):
+            target, is_goto = "".join(values), option == "-g"
+            break
+        if option == "-m":
+            module = "".join(values)
+            if module not in _KNOWN_MODULES and module != "comment":
+                matches.append(_unknown)
+        elif module in _KNOWN_MODULES:
+            matches.append(_iptables_match(option, values, is_negated))
+    if target in table.chains:
+        action = _Action.GOTO if is_goto else _Action.JUMP
+    elif target == "RETURN" or (target == "ACCEPT" and table.name == "nat"):
+        action = _Action.RETURN
+    elif target in ("DROP", "REJECT"):
+        action = _Action.BLOCK
+    else:
+        action = _Action.CONTINUE if target in _PASSIVE_TARGETS else _Action.PASS
+    show, delete = shlex.join([program, "-S", words[1]]), shlex.join([program, "-D", *words[1:]])
+    return _Rule(matches, action, target, BlockingRule(line, show, delete))
+
+
+def _options(words: Sequence[str]) -> list[tuple[str, list[str], bool]]:
+    """Group words into options, each with its values and whether it is negated."""
+    found: list[tuple[str, list[str], bool]] = []
+    is_negated = False
+    for word in words:
+        is_comment = bool(found) and found[-1][:2] == ("--comment", [])
+        if word == "!" and not is_comment:
+            is_negated = True
+        elif found and (is_comment or not word.startswith("-")):
+            found[-1][1].append(word)
+        else:
+            found.append((word, [], is_negated))
+            is_negated = False
+    return found
+
+
+def _iptables_match(option: str, values: Sequence[str], is_negated: bool) -> _Match:
+    if option == "--tcp-flags" and len(values) == 2:
+        mask, expected = (set(it.split(",")) - {"NONE"} for it in values)
+        return partial(_match, "syn", [str(mask & {"SYN"} == expected).lower()], is_negated)
+    if option not in _OPTION_FIELDS or len(values) != 1:
+        return _unknown
+    name, value = _OPTION_FIELDS[option], values[0]
+    value = value.replace(":", "-") if name == "dport" else re.sub(r"\+$", "*", value)
+    return partial(_match, name, value.split(","), is_negated)
+
+
+def parse_nftables(dump: str, known: Collection[Table] = ()) -> list[Table]:
+    """Parse the output of ``nft -j list ruleset``.
+
+    ``known`` has the tables that were read from iptables-nft. Their chains are left out, because
+    nft does not print the details of their matches.
+
+    Raises:
+        ValueError: The dump has too many rules or is malformed.
+    """
+    try:
+        return _nft_tables(json.loads(dump)["nftables"], known)
+    except (LookupError, TypeError, AttributeError, RecursionError) as error:
+        raise ValueError(f"The output of nft is malformed: {error!r}") from error
+
+
+def _nft_tables(items: Sequence[Any], known: Collection[Table]) -> list[Table]:
+    def objects(kind: str) -> list[Any]:
+        return [it[kind] for it in items if kind in it]
+
+    if len(objects("rule")) > MAX_RULES:
+        raise ValueError(f"The rule set has more than {MAX_RULES} rules")
+    tables = {
+        (it["family"], it["name"]): Table(it["family"], it["name"]) for it in objects("table")
+    }
+    dormant = {
+        (it["family"], it["name"]) for it in objects("table") if "dormant" in it.get("flags", ())
+    }
+    skipped = {(it.family, it.name, chain) for it in known for chain in it.chains}
+    sets: dict[tuple[str, str], dict[str, Any]] = {key: {} for key in tables}
+    for it in objects("set") + objects("map"):
+        sets[it["family"], it["table"]][f"@{it['name']}"] = it.get("elem", [])
+    for it in objects("chain"):
+        path = (it["family"], it["table"], it["name"])
+        text = f"the policy drop of chain {' '.join(path)}"
+        policy = BlockingRule(text, shlex.join(["nft", "-a", "list", "chain", *path]), "")
+        tables[path[:2]].chains[it["name"]] = Chain(
+            "" if path in skipped or path[:2] in dormant else it.get("hook", ""),
+            it.get("type") == "nat",
+            int(it.get("prio", 0)),
+            policy if it.get("policy") == "drop" else None,
+        )
+    for it in objects("rule"):
+        path, handle = (it["family"], it["table"], it["chain"]), str(it["handle"])
+        report = BlockingRule(
+            f"the rule with handle {handle} in chain {' '.join(path)}",
+            shlex.join(["nft", "-a", "list", "chain", *path]),
+            shlex.join(["nft", "delete", "rule", *path, "handle", handle]),
+        )
+        chain = tables[path[:2]].chains[it["chain"]]
+        chain.rules += _nft_rules(it["expr"], sets[path[:2]], report, is_nat=chain.is_nat)
+    return list(tables.values())
+
+
+def _nft_rules(
+    statements: Sequence[Any], sets: dict[str, Any], report: BlockingRule, *, is_nat: bool
+) -> Iterator[_Rule]:
+    """Translate one rule. A verdict map becomes one rule for each of its elements."""
+    matches: list[_Match] = []
+    for statement in statements:
+        kind, body = next(iter(statement.items()))
+        if kind == "match":
+            matches += _nft_matches(body["left"], body["op"], body["right"], sets)
+        elif kind == "vmap":
+            data = body["data"]
+            for key, verdict in sets[data] if isinstance(data, str) else data["set"]:
+                condition = _nft_matches(body["key"], "==", key, sets)
+                yield _Rule([*matches, *condition], *_nft_verdict(verdict, is_nat), report)
+        elif kind in ("limit", "quota", "meter", "set", "ct count") or (
+            kind == "xt" and body and body.get("type") == "match"
+        ):
+            matches.append(_unknown)
+        elif kind not in _PASSIVE_STATEMENTS:
+            yield _Rule(tuple(matches), *_nft_verdict(statement, is_nat), report)
+
+
+def _nft_verdict(statement: Any, is_nat: bool) -> tuple[_Action, str]:  # noqa: ANN401
+    kind, body = next(iter(statement.items()))
+    if kind in ("jump", "goto"):
+        return _Action[kind.upper()], body["target"]
+    if kind == "return" or (kind == "accept" and is_nat):
+        return _Action.RETURN, ""
+    if kind in ("drop", "reject"):
+        return _Action.BLOCK, ""
+    return _Action.CONTINUE if kind == "continue" else _Action.PASS, ""
+
+
+def _nft_matches(left: object, operator: str, right: object, sets: dict[str, Any]) -> list[_Match]:
+    """Translate a comparison, with the protocol that its field implies."""
+    implied: list[_Match] = []
+    match left:
+        case {"payload": {"protocol": "ip" | "ip6" as protocol, "field": str(name)}}:
+            implied.append(
+                partial(_match, "nfproto", ["ipv4" if protocol == "ip" else "ipv6"], False)
+            )
+            name = "l4proto" if name in ("protocol", "nexthdr") else name
+        case {"payload": {"protocol": "tcp" | "th", "field": str(name)}}:
+            pass
+        case {"payload": {"protocol": "udp" | "udplite" | "icmp" | "icmpv6" | "sctp" | "igmp"}}:
+            return [lambda _: False]
+        case {"meta": {"key": str(name)}} | {"ct": {"key": "state" as name}}:
+            pass
+        case {"ct": {"key": "status"}} if right == "dnat" and operator == "in":
+            # No filter chain is evaluated for a packet that may be redirected.
+            return [lambda _: False]
+        case {"fib": {"result": "type", "flags": ["daddr" | "saddr" as side]}}:
+            name = f"{side} type"
+        case {"&": [{"payload": {"protocol": "tcp", "field": "flags"}}, mask]}:
+            return [_nft_flags(mask, operator, right)]
+        case _:
+            return [_unknown]
+    if operator in ("<", "<=", ">", ">=") and isinstance(right, int):
+        limit = right + (operator in ("<=", ">"))
+        values, is_negated = [f"{limit}-{1 << 32}"], operator.startswith("<")
+    elif operator in ("==", "!=", "in"):
+        try:
+            values, is_negated = list(_nft_values(right, sets)), operator == "!="
+        except ValueError:
+            return [*implied, _unknown]
+    else:
+        return [*implied, _unknown]
+    return [*implied, partial(_match, name, values, is_negated)]
+
+
+def _nft_flags(mask: object, operator: str, expected: object) -> _Match:
+    def bits(value: object) -> int:
+        match value:
+            case {"|": [*parts]} | [*parts]:
+                return sum(map(bits, parts))
+            case _:
+                return value if isinstance(value, int) else _TCP_FLAGS[str(value)]
+
+    try:
+        is_equal = bits(mask) & _SYN == bits(expected)
+        result = {"==": is_equal, "!=": not is_equal}[operator]
+    except KeyError:
+        return _unknown
+    return lambda _: result
+
+
+def _nft_values(value: object, sets: dict[str, Any]) -> Iterator[str]:
+    match value:
+        case str() if value in sets:
+            yield from _nft_values(sets[value], {})
+        case str() | int() if not str(value).startswith("@"):
+            yield str(value)
+        case {"set": inner} | {"elem": {"val": inner}}:
+            yield from _nft_values(inner, sets)
+        case [*elements]:
+            for element in elements:
+                yield from _nft_values(element, sets)
+        case {"prefix": {"addr": address, "len": length}}:
+            yield f"{address}/{length}"
+        case {"range": [low, high]}:
+            yield f"{low}-{high}"
+        case _:
+            raise ValueError(f"The expression {value!r} is not supported")

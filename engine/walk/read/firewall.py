@@ -1,0 +1,149 @@
+"""Read-only access to the firewall rules of a network namespace."""
+
+import os
+import re
+import shlex
+import shutil
+from contextlib import suppress
+from ipaddress import IPv6Address, ip_address
+from pathlib import Path
+
+from engine.changes.access.as_user import SYSTEM_PATH, run_as
+from engine.checks.datastores.read.processes import local_addresses
+from engine.walk.firewall import (
+    Address,
+    BlockingRule,
+    Packet,
+    Table,
+    find_blocking_rule,
+    parse_iptables,
+    parse_nftables,
+)
+
+TOOL_TIMEOUT_S = 2.0
+
+
+def blocking_rule(
+    network_pid: int, host: str, port: int, *, uid: int | None, is_inbound: bool = False
+) -> BlockingRule | None:
+    """Return the rule that blocks a new TCP connection, or None if there is none or it is unknown.
+
+    The connection goes from the network namespace of ``network_pid`` (0 for this process's) to
+    the IP address ``host``. With ``is_inbound``, it comes from an arbitrary public client instead.
+    The commands for another namespace start with ``nsenter``.
+    """
+    try:
+        address = ip_address(host.partition("%")[0])
+        if isinstance(address, IPv6Address) and address.ipv4_mapped:
+            address = address.ipv4_mapped
+        pid = 0 if _is_own_namespace(network_pid) else network_pid
+        if not (tables := _read_tables(pid, address.version)):
+            return None
+        packet = _inbound(pid, address, port) if is_inbound else _outbound(pid, address, port, uid)
+    except (OSError, ValueError):
+        return None
+    if (rule := find_blocking_rule(tables, packet)) is None:
+        return None
+    prefix = f"nsenter -n -t {pid} " if pid else ""
+    delete = rule.delete_command and prefix + rule.delete_command
+    return BlockingRule(_printed_text(pid, rule), prefix + rule.list_command, delete)
+
+
+def _is_own_namespace(pid: int) -> bool:
+    return not pid or Path(f"/proc/{pid}/ns/net").samefile("/proc/self/ns/net")
+
+
+def _search_path() -> str:
+    return f"{SYSTEM_PATH}:{os.environ.get('PATH', SYSTEM_PATH)}"
+
+
+def _find_program(name: str) -> Path | None:
+    found = shutil.which(name, path=_search_path())
+    return Path(found) if found else None
+
+
+def _output(pid: int, *argv: str) -> str:
+    """Return what a program prints in a network namespace, or "" if it is missing or fails."""
+    if _find_program(argv[0]):
+        command = ["nsenter", "-n", "-t", str(pid), *argv] if pid else argv
+        with suppress(OSError):
+            result = run_as(None, command, TOOL_TIMEOUT_S, variables={"PATH": _search_path()})
+            if result.returncode == 0:
+                return result.stdout.decode(errors="replace")
+    return ""
+
+
+def _read_tables(pid: int, version: int) -> list[Table]:
+    program = "iptables" if version == 4 else "ip6tables"
+    tables: list[Table] = []
+    if not _would_load_nftables():
+        tables += _read_iptables(pid, program, "nft")
+        if dump := _output(pid, "nft", "-j", "list", "ruleset"):
+            tables += parse_nftables(dump, tables)
+    if _has_legacy_tables(pid, version):
+        tables += _read_iptables(pid, program, "legacy")
+    return tables
+
+
+def _read_iptables(pid: int, program: str, variant: str) -> list[Table]:
+    """Read one variant's rules, under the plain program name if that variant is the default."""
+    default = _find_program(program)
+    if default is None or ("nft" in default.resolve().name) != (variant == "nft"):
+        program = f"{program}-{variant}"
+    return parse_iptables(_output(pid, f"{program}-save"), program)
+
+
+def _would_load_nftables() -> bool:
+    """Check whether nf_tables is a module that is not loaded, in which case it has no rules."""
+    modules = Path("/lib/modules", os.uname().release, "kernel/net/netfilter")
+    return not Path("/sys/module/nf_tables").exists() and any(modules.glob("nf_tables.ko*"))
+
+
+def _has_legacy_tables(pid: int, version: int) -> bool:
+    name = "ip_tables_names" if version == 4 else "ip6_tables_names"
+    try:
+        return bool(Path(f"/proc/{pid or 'self'}/net/{name}").read_bytes())
+    except OSError:
+        return False
+
+
+def _is_local(pid: int, address: Address) -> bool:
+    return str(address) in local_addresses(pid or "self")
+
+
+def _outbound(pid: int, address: Address, port: int, uid: int | None) -> Packet:
+    if address.is_loopback or address.is_unspecified:
+        source = ip_address("127.0.0.1" if address.version == 4 else "::1")
+        destination = source if address.is_unspecified else address
+        return Packet(address.version, source, destination, port, uid, "lo")
+    if _is_local(pid, address):
+        return Packet(address.version, address, address, port, uid, "lo")
+    # This asks the kernel for its routing decision and sends no packet.
+    user = () if uid is None else ("uid", str(uid))
+    route = _output(pid, "ip", "route", "get", str(address), *user)
+    sender, interface = _route_field(route, "src"), _route_field(route, "dev")
+    return Packet(
+        address.version, ip_address(sender) if sender else None, address, port, uid, interface
+    )
+
+
+def _inbound(pid: int, address: Address, port: int) -> Packet:
+    route = _output(pid, "ip", f"-{address.version}", "route", "show", "default")
+    # Behind a cloud provider's NAT, the packet does not arrive with the public address.
+    destination = address if _is_local(pid, address) else None
+    interface = _route_field(route, "dev")
+    return Packet(address.version, None, destination, port, None, interface, is_inbound=True)
+
+
+def _route_field(route: str, name: str) -> str | None:
+    found = re.search(rf"\b{name} (\S+)", route)
+    return found[1] if found else None
+
+
+def _printed_text(pid: int, rule: BlockingRule) -> str:
+    """Return a rule's text. For nftables this takes a listing, because the JSON has no text."""
+    if rule.delete_command.startswith("nft "):
+        listing, handle = shlex.split(rule.list_command), rule.delete_command.split()[-1]
+        if found := re.search(rf"(?m)^\t\t(.*) # handle {handle}$", _output(pid, *listing)):
+            return f"{found[1]} (chain {' '.join(listing[-3:])})"
+    return rule.text

@@ -1,0 +1,196 @@
+import json
+import os
+import shutil
+import subprocess
+import sys
+from ipaddress import ip_address
+
+import pytest
+
+from engine.walk.firewall import (
+    MAX_RULES,
+    Packet,
+    find_blocking_rule,
+    parse_iptables,
+    parse_nftables,
+)
+from engine.walk.read.firewall import blocking_rule
+
+LOOPBACK = ip_address("127.0.0.1")
+LOCAL = Packet(4, LOOPBACK, LOOPBACK, 5432, 0, "lo")
+INBOUND = Packet(4, None, None, 443, None, "eth0", is_inbound=True)
+POLICY = "the policy DROP of chain INPUT"
+# Each case has rules and the index of the rule that blocks LOCAL.
+CASES = [
+    (["INPUT -p tcp -m tcp --dport 5432 -j DROP"], 0),
+    (["INPUT -p tcp -m tcp ! --dport 5000:6000 --tcp-flags SYN,ACK SYN -j DROP"], None),
+    (["INPUT -p udp -j DROP", "INPUT -s 10.0.0.0/8 -j DROP"], None),
+    (["INPUT -i lo -j ACCEPT", "INPUT -j DROP"], None),
+    (["OUTPUT -m owner --uid-owner 7 -j DROP"], None),
+    (["INPUT -p tcp -m multiport --dports 80,5432 -j sub", "sub -j DROP"], 1),
+    (["INPUT -j sub", "sub -j RETURN", "sub -j DROP", "INPUT -p tcp -j DROP"], 3),
+    (["INPUT -g sub", "INPUT -j DROP"], None),
+    (["INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", "INPUT -j DROP"], 1),
+    (["INPUT -p tcp -m tcp --tcp-flags FIN,SYN,RST,ACK SYN -j DROP"], 0),
+    (['OUTPUT -d 127.0.0.0/8 -m comment --comment "it\\\'s -j $x" -j DROP'], 0),
+]
+
+
+def evaluate(rules, packet=LOCAL, policy="ACCEPT", nat=""):
+    lines = ["*filter", f":INPUT {policy} [0:0]", ":OUTPUT ACCEPT [0:0]", ":sub - [0:0]"]
+    dump = "\n".join([*lines, *(f"-A {it}" for it in rules), "COMMIT", nat])
+    return find_blocking_rule(parse_iptables(dump), packet)
+
+
+@pytest.mark.parametrize(
+    ("rules", "index"),
+    [
+        *CASES,
+        (["INPUT -m addrtype --dst-type LOCAL -j DROP"], 0),
+        (["INPUT -m mark --mark 1 -j DROP"], None),
+        (["INPUT -m mark --mark 1 -j DROP", "INPUT -j DROP"], 1),
+        (["INPUT -m mark --mark 1 -j ACCEPT", "INPUT -j DROP"], None),
+        (["INPUT -m mark --mark 1 -j sub", "sub -j DROP"], None),
+        (["INPUT -j sub", "sub -m mark --mark 1 -j RETURN", "sub -j DROP"], None),
+        (["INPUT -j NFQUEUE", "INPUT -j DROP"], None),
+        (["INPUT -j sub", "sub -j sub", "INPUT -j DROP"], None),
+    ],
+)
+def test_only_a_rule_that_certainly_blocks_is_reported(rules, index):
+    found = evaluate(rules)
+    assert (found and found.text) == (None if index is None else f"-A {rules[index]}")
+
+
+@pytest.mark.parametrize(
+    ("rule", "expected"),
+    [
+        ("INPUT -s 10.0.0.0/8 -j ACCEPT", POLICY),
+        ("INPUT -s 203.0.113.9/32 -j DROP", POLICY),
+        ("INPUT -s 203.0.113.9/32 -j ACCEPT", None),
+        ("INPUT -p tcp -m tcp --dport 443 -j ACCEPT", None),
+    ],
+)
+def test_an_inbound_rule_must_block_every_public_client(rule, expected):
+    found = evaluate([rule], INBOUND, "DROP")
+    assert (found and found.text) == expected
+
+
+@pytest.mark.parametrize(("port", "expected"), [(443, None), (80, POLICY)])
+def test_a_port_that_docker_publishes_bypasses_the_input_chain(port, expected):
+    nat = f"""*nat
+:PREROUTING ACCEPT [0:0]
+:DOCKER - [0:0]
+-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER
+-A DOCKER ! -i docker0 -p tcp -m tcp --dport {port} -j DNAT --to-destination 172.17.0.2:80
+COMMIT"""
+    found = evaluate([], INBOUND, "DROP", nat)
+    assert (found and found.text) == expected
+
+
+def test_too_many_rules_are_rejected():
+    with pytest.raises(ValueError, match="more than"):
+        evaluate(["INPUT -j DROP"] * (MAX_RULES + 1))
+
+
+def compare(protocol, field, right, op="=="):
+    left = {"payload": {"protocol": protocol, "field": field}}
+    return {"match": {"op": op, "left": left, "right": right}}
+
+
+@pytest.mark.parametrize(
+    ("statement", "is_blocked"),
+    [
+        (compare("tcp", "dport", "@ports"), True),
+        (compare("tcp", "dport", "@missing", "!="), False),
+        (compare("tcp", "dport", {"set": [22, 80]}, "!="), True),
+        (compare("tcp", "dport", 5432, "<"), False),
+        (compare("udp", "dport", 5432), False),
+        (compare("ip", "daddr", {"prefix": {"addr": "127.0.0.0", "len": 8}}), True),
+        (compare("ip6", "daddr", "::1", "!="), False),
+        ({"limit": {"rate": 1}}, False),
+        (
+            {
+                "vmap": {
+                    "key": {"ct": {"key": "state"}},
+                    "data": {"set": [["new", {"accept": None}]]},
+                }
+            },
+            False,
+        ),
+    ],
+)
+def test_nftables_statements_are_evaluated(statement, is_blocked):
+    table = {"family": "inet", "table": "t"}
+    items = [
+        {"table": {"family": "inet", "name": "t"}},
+        {"set": {**table, "name": "ports", "elem": [22, {"range": [5000, 6000]}]}},
+        {"chain": {**table, "name": "c", "type": "filter", "hook": "input", "prio": 0}},
+        {"rule": {**table, "chain": "c", "handle": 4, "expr": [statement, {"drop": None}]}},
+    ]
+    found = find_blocking_rule(parse_nftables(json.dumps({"nftables": items})), LOCAL)
+    expected = "nft delete rule inet t c handle 4" if is_blocked else None
+    assert (found and found.delete_command) == expected
+
+
+SERVER = """
+import socket, subprocess, sys
+subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+server = socket.create_server(("127.0.0.1", 5432))
+print("ready", flush=True)
+for _ in sys.stdin:
+    with socket.socket() as client:
+        client.settimeout(0.3)
+        print(client.connect_ex(("127.0.0.1", 5432)), flush=True)
+"""
+
+
+@pytest.fixture
+def namespace():
+    if os.geteuid() != 0 or not all(map(shutil.which, ["unshare", "nsenter", "ip"])):
+        pytest.skip("needs root, unshare, nsenter and ip")
+    argv = ["unshare", "--net", sys.executable, "-c", SERVER]
+    with subprocess.Popen(
+        argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as process:
+        if process.stdout.readline() != "ready\n":
+            pytest.skip("cannot create a network namespace")
+        yield process
+
+
+def connects(namespace):
+    print(file=namespace.stdin, flush=True)
+    return namespace.stdout.readline() == "0\n"
+
+
+def load(namespace, argv, rules):
+    command = ["nsenter", "-n", "-t", str(namespace.pid), *argv]
+    result = subprocess.run(command, input=rules, text=True, capture_output=True, check=False)
+    if result.returncode:
+        pytest.skip(f"{argv[0]} cannot load the rules: {result.stderr}")
+
+
+def check_verdict(namespace, expected):
+    found = blocking_rule(namespace.pid, "127.0.0.1", 5432, uid=0)
+    assert (found and found.text) == expected
+    assert connects(namespace) == (found is None)
+    if found:
+        assert found.delete_command.startswith(f"nsenter -n -t {namespace.pid} ")
+        subprocess.run(found.delete_command, shell=True, check=True)
+        assert connects(namespace)
+
+
+@pytest.mark.parametrize("program", ["iptables-nft", "iptables-legacy"])
+@pytest.mark.parametrize(("rules", "index"), CASES)
+def test_the_verdict_agrees_with_real_iptables(namespace, program, rules, index):
+    lines = ["*filter", ":sub - [0:0]", *(f"-A {it}" for it in rules), "COMMIT\n"]
+    load(namespace, [f"{program}-restore"], "\n".join(lines))
+    check_verdict(namespace, None if index is None else f"-A {rules[index]}")
+
+
+def test_the_verdict_agrees_with_real_nftables(namespace):
+    rules = """add table inet t
+add chain inet t c { type filter hook input priority 0; }
+add rule inet t c tcp dport { 80, 5432 } drop
+"""
+    load(namespace, ["nft", "-f", "-"], rules)
+    check_verdict(namespace, "tcp dport { 80, 5432 } drop (chain inet t c)")
