@@ -42,6 +42,7 @@ COMMANDS = (
         "engine.cli.inspect",
         (
             "inspect",
+            "inspect shop.example.com",
             "inspect --ignore host.clock",
             "inspect --json    # exit code: 0 healthy, 1 warning, 2 critical, 3 not all checks ran",
         ),

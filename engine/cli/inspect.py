@@ -15,6 +15,13 @@ COULD_NOT_RUN = 3
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "target",
+        nargs="?",
+        default="",
+        metavar="SITE|SERVICE",
+        help="test each hop of this site, URL or service (default: of all that are down)",
+    )
     parser.add_argument("--json", action="store_true", help="print the findings as one JSON object")
     parser.add_argument(
         "--verbose",
@@ -75,6 +82,7 @@ def run(args: argparse.Namespace) -> int:
     """Print the findings. Return 0 if all is well, 1 for a warning, 2 if critical and 3 if unknown."""
     import asyncio
 
+    from msgspec import to_builtins
     from msgspec.structs import replace
 
     from engine.checks.printing import overall_status, report_data, report_lines
@@ -83,6 +91,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.core.codec import Malformed
     from engine.server.inspection import inspect_machine
     from engine.telemetry.log_redaction import printable
+    from engine.walk.printing import walk_lines
 
     try:
         config = read_settings(args.config)[0].checks if args.config else ChecksConfig()
@@ -93,12 +102,18 @@ def run(args: argparse.Namespace) -> int:
         print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
     supervisord = [str(it.absolute()) for it in args.supervisord]
     accounts = find_credentials_dir(args.config)
-    found = asyncio.run(inspect_machine(replace(config, ignore=ignore), supervisord, accounts))
+    config, target = replace(config, ignore=ignore), getattr(args, "target", "")
+    try:
+        found = asyncio.run(inspect_machine(config, supervisord, accounts, target))
+    except Malformed as error:
+        raise CommandError(printable(str(error)), exit_code=COULD_NOT_RUN) from None
     names = [it.name for it in found.services]
     if args.json:
-        print(json.dumps(report_data(found.report, names), indent=2))
+        walks = to_builtins(found.walks)
+        print(json.dumps(report_data(found.report, names) | {"walks": walks}, indent=2))
     else:
         *findings, summary = report_lines(found.report, verbose=args.verbose)
         services = f"Services: {', '.join(names) or 'none found'}."
-        print(printable("\n".join((*findings, services, summary))))
+        chains = (line for it in found.walks for line in (*walk_lines(it), ""))
+        print(printable("\n".join((*chains, *findings, services, summary))))
     return int(overall_status(found.report))

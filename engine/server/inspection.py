@@ -1,7 +1,7 @@
 """Runs all direct checks once on this machine, with discovered services and without settings."""
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.host.read import proc
 from engine.checks.host.services import SERVICE_DOWN
+from engine.checks.mapping.collectors import MapCollector
 from engine.checks.model import (
     CheckedObject,
     CheckFinding,
@@ -20,11 +21,14 @@ from engine.checks.model import (
 )
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.clock import SystemClock
+from engine.core.lifecycle import ON_DEMAND
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
@@ -34,7 +38,11 @@ from engine.remediation.orchestrators.discovered import (
 from engine.remediation.orchestrators.docker.find import docker_host
 from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.orchestrators.systemd.logs import recent_journal_line
+from engine.server.inspection_walks import run_walks, with_addresses
 from engine.telemetry.log_redaction import redact_example
+from engine.topology.builder import MapMemory
+from engine.topology.health import Availability
+from engine.walk.model import Walk, WalkedService
 
 SERVER_PROGRAMS = frozenset(
     {
@@ -55,14 +63,23 @@ class Inspection(msgspec.Struct, frozen=True):
 
     services: tuple[ServiceTarget, ...]
     report: CheckReport
+    walks: tuple[Walk, ...] = ()
+    """The chain of tests for each site or service that is down, or for the requested one."""
 
 
 async def inspect_machine(
-    config: ChecksConfig, supervisord: Sequence[str] = (), credentials_dir: Path | None = None
+    config: ChecksConfig,
+    supervisord: Sequence[str] = (),
+    credentials_dir: Path | None = None,
+    target: str = "",
 ) -> Inspection:
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
+    ``target`` names the site or service to walk, by default all that are down.
+
+    Raises:
+        Malformed: ``target`` is no site and no service of this machine.
     """
     tools = ("systemd", "supervisord", "pm2", *(() if await docker_host() else ("docker",)))
     results: list[DiscoveryResult] = []
@@ -77,20 +94,78 @@ async def inspect_machine(
     spellings = {it.configured_name: it.name for it in targets}
     stores = {spellings.get(name, name): it for name, it in config.datastore.items()}
     config = msgspec.structs.replace(config, datastore=stores)
-    report = await CheckScheduler(
+    scheduler = CheckScheduler(
         partial(machine_collectors, config=config, credentials_dir=credentials_dir),
         lambda: services,
         SystemClock(),
         redact_example,
         config.ignores,
-    ).run_once()
-    down = (it for it in _failed_services(found, states) if not config.ignores(it))
+    )
+    report = await scheduler.run_once()
+    mapper = scheduler.collector(MapCollector.name)
+    memory = (mapper.memory if isinstance(mapper, MapCollector) else None) or MapMemory()
+    by_name = {it.name: it for it in found}
+    walked = {
+        it.name: with_addresses(_walked(it, by_name.get(it.name), states.get(it.name)), memory)
+        for it in services
+    }
+    walks = await run_in_daemon_thread(lambda: list(run_walks(target, walked, report, config.site)))
+    failed = list(_failed_services(found, states))
+    failed += _walk_findings(walks, (*report.findings, *failed), walked)
+    down = (it for it in failed if not config.ignores(it))
+    walks = [it for it in walks if target or not config.ignores(_walk_finding(it, walked))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
     collectors = (*report.collectors, *_discovery_statuses(results))
-    return Inspection(
-        services, msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
+    report = msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
+    return Inspection(services, report, tuple(walks))
+
+
+def _walked(
+    target: ServiceTarget, found: DiscoveredService | None, state: ObservedState | None
+) -> WalkedService:
+    """Describe a service for the walk."""
+    if found is None:
+        return WalkedService(name=target.name, pids=target.pids)
+    table = {key: str(value) for key, value in found.resource.items()}
+    is_system_unit = table.get("type") == "systemd" and "user" not in table
+    is_down = state is not None and not state.alive and state.exit != ON_DEMAND
+    return WalkedService(
+        name=target.name,
+        pids=() if is_down else target.pids,
+        is_running=not is_down,
+        exit=state.exit if state is not None else "",
+        was_stopped=state is not None and state.on_purpose,
+        is_job=found.job,
+        unit=table["unit"] if is_system_unit else "",
+        user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
+        is_container=table.get("type") in ("docker", "compose"),
+        log_files=tuple(
+            filter(None, dict.fromkeys((found.errors, *(it.path for it in found.logs))))
+        ),
+        log_command=_log_command(found),
     )
+
+
+def _walk_finding(walk: Walk, services: Collection[str]) -> CheckFinding:
+    is_service = walk.target in services
+    return CheckFinding(
+        check=SERVICE_DOWN.id if is_service else SITE_DOWN.id,
+        severity=FindingSeverity.CRITICAL,
+        object=CheckedObject("service" if is_service else "site", walk.target),
+        service=walk.target if is_service else "",
+        summary=f"{walk.summary}.",
+        next_command=walk.cause.next_command if walk.cause is not None else "",
+    )
+
+
+def _walk_findings(
+    walks: Sequence[Walk], known: Sequence[CheckFinding], services: Collection[str]
+) -> list[CheckFinding]:
+    """Return a finding for each outage that only a walk has shown, such as one behind a password prompt."""
+    reported = {(it.check, it.object) for it in known}
+    found = (_walk_finding(it, services) for it in walks if it.state is Availability.DOWN)
+    return [it for it in found if (it.check, it.object) not in reported]
 
 
 def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget]:

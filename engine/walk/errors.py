@@ -1,0 +1,105 @@
+"""Finds the decisive error in log lines, and the paths and addresses that it mentions. No I/O.
+
+No error needs to be known. The lines are untrusted, so they only choose what is tested.
+"""
+
+import errno
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from engine.telemetry.levels import without_harmless
+from engine.topology.proxy.model import Address
+
+MAX_LINE_CHARS, MAX_MENTIONS = 1_000, 4
+_ERROR = re.compile(
+    r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfail(?:ed|ure)|denied|refused|cannot|can't"
+    r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
+)
+_EXCEPTION = re.compile(r"\b[\w.]*(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
+_SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")
+_MILD = re.compile(r"(?i)^.{0,60}?\b(?:warn(?:ing)?|notice|info|debug|deprecated)\b")
+_FRAME = re.compile(r"\s+\S|Traceback \(most|#\d+ |During handling of|The above exception")
+_MANAGER = re.compile(
+    r"^(?:Failed to start |\S+\.service: (?:Failed with|Start request|(?:Main|Control) process))"
+    r'|"(?:GET|HEAD|POST|PUT) \S+ HTTP/[\d.]+" \d{3}'
+)
+_PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
+_NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
+_PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
+_HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?:[a-z][\w-]*\.)+[a-z]{2,})"
+_ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
+_BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
+_SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
+_ERROR_NUMBERS = (
+    (errno.EADDRINUSE, r"address already in use|EADDRINUSE|connection in use"),
+    (errno.EROFS, r"read-?only file system|EROFS"),
+    (errno.ENOSPC, r"no space left|ENOSPC|quota exceeded"),
+    (errno.EACCES, r"permission denied|EACCES|not permitted|not (?:readable|writable)"),
+    (errno.ENOENT, r"no such file|ENOENT|not found|cannot find|does not exist|failed opening"),
+    (errno.ECONNREFUSED, r"connection refused|ECONNREFUSED|can't connect|could not connect"),
+    (errno.ETIMEDOUT, r"timed out|ETIMEDOUT|timeout expired"),
+)
+
+
+class LoggedError(NamedTuple):
+    """An error, with what it mentions."""
+
+    line: str
+    number: int = 0
+    """The operating system's error that the line reports, or 0."""
+    paths: tuple[str, ...] = ()
+    addresses: tuple[Address, ...] = ()
+    """The TCP addresses. The host is empty if the line has only a port."""
+    source: str = ""
+    """The file in which the error arose."""
+
+
+def decisive_error(lines: Sequence[str]) -> LoggedError | None:
+    """Return the innermost exception, else the first severe error, else the first error."""
+    lines = [it[:MAX_LINE_CHARS].rstrip() for it in lines]
+    found = [(_weight(line), -index) for index, line in enumerate(lines)]
+    weight, position = max(found, default=(0, 0))
+    if not weight:
+        return None
+    index = -position
+    # Java prints the innermost exception last, and Python prints it first.
+    causes = [at for at, it in enumerate(lines) if at > index and it.startswith("Caused by: ")]
+    index = causes[-1] if causes else index
+    line = lines[index].partition(", client: ")[0]
+    frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in lines[:index][::-1][:6])
+    paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]
+    located = (it for it in paths if re.search(rf"{re.escape(it)}\W*(?::|(?:on )?line )\d", line))
+    source = next((it[1] for it in frames if it), "") or next(located, "")
+    return LoggedError(line, _error_number(line), paths, _addresses(line), source)
+
+
+def _weight(line: str) -> int:
+    if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
+        return 0
+    if _EXCEPTION.search(line) or _SEVERE.search(line):
+        return 4 if _error_number(line) else 3
+    return 1 if _MILD.match(line) else 2
+
+
+def _error_number(line: str) -> int:
+    return next((it for it, words in _ERROR_NUMBERS if re.search(words, line, re.IGNORECASE)), 0)
+
+
+def _addresses(line: str) -> tuple[Address, ...]:
+    named = [
+        Address(host.strip("[]"), int(port))
+        for host, port in _ADDRESS.findall(line)
+        if not _SOURCE_FILE.search(host)
+    ]
+    found = named or [Address("", int(it)) for it in _BARE_PORT.findall(line)]
+    return tuple(dict.fromkeys(it for it in found if it.port < 1 << 16))[:MAX_MENTIONS]
+
+
+def names_address(text: str, address: Address) -> bool:
+    """Check whether a service's definition or log names an address as one to listen on."""
+    if address.path:
+        return address.path.removeprefix("/var") in text
+    return bool(
+        re.search(rf"(?i)(?:[\w\]]:|port[ =:]+|-p ?| :{{1,3}}){address.port}\b(?![.:])", text)
+    )

@@ -1,0 +1,25 @@
+"""Formats a walk as a chain of tests. No I/O."""
+
+from collections.abc import Iterator
+
+from engine.topology.health import Availability
+from engine.walk.model import StepResult, Walk
+
+_MARKS = {StepResult.PASSED: "✓", StepResult.FAILED: "✗", StepResult.UNKNOWN: "?"}
+
+
+def walk_lines(walk: Walk) -> Iterator[str]:
+    """Yield the summary, each step, the cause and the next command, each on one line."""
+    return (" ".join(it.splitlines()) for it in _lines(walk))
+
+
+def _lines(walk: Walk) -> Iterator[str]:
+    yield walk.summary
+    for it in walk.steps:
+        yield f"  {_MARKS[it.result]} {it.name}" + (f": {it.detail}" if it.detail else "")
+    if (cause := walk.cause) is not None:
+        yield f"Cause ({'confirmed' if cause.is_confirmed else 'suspected'}): {cause.summary}"
+        if cause.next_command:
+            yield f"Next: {cause.next_command}"
+    elif walk.state is Availability.DOWN:
+        yield "Cause: unknown."

@@ -1,0 +1,1 @@
+"""Runs the tests of a walk on this machine. Nothing is changed."""

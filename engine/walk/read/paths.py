@@ -1,0 +1,113 @@
+"""Tests a path as a service's user and in its mounts, without opening any file."""
+
+import grp
+import os
+import stat
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from engine.changes.access.as_user import holds_for, is_other
+from engine.changes.access.users import User
+from engine.changes.read.files import user_name
+from engine.checks.datastores.read.processes import path_in_root
+from engine.walk.model import PathProblem, PathTest
+
+MAX_DEPTH, MAX_ENTRIES, MAX_CHANGED = 24, 20_000, 8
+RECENT_S, SEARCH_S = 86_400, 0.5
+MIN_FREE_BYTES = 64 << 10
+_NOT_SEARCHED = frozenset({".git", "__pycache__", "cache", "log", "logs", "tmp", "sessions"})
+
+
+def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) -> PathTest | None:
+    """Return the first problem that ``users`` meet on the way to a path of process ``pid``."""
+    root = Path(f"/proc/{pid}/root")
+    try:
+        parts = Path(path_in_root(pid, path)).relative_to(root).parts
+        if len(parts) > MAX_DEPTH or parts[:1] in (("proc",), ("sys",), ("dev",)):
+            return None
+        tests = [_examine(root, it, parts, writes=writes) for it in users]
+    except (OSError, ValueError):
+        return None
+    failed = [it for it in tests if it.problem is not None]
+    if not failed:
+        return next(iter(tests), None)
+    return failed[0]._replace(is_certain=len(failed) == len(tests))
+
+
+def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> PathTest:
+    problem, path = _first_problem(root, user, parts, writes=writes)
+    attributes = "" if problem is PathProblem.MISSING else _attributes((root / path).stat())
+    return PathTest(problem, str("/" / path), user_name(user.uid), _group(user.gid), attributes)
+
+
+def _first_problem(
+    root: Path, user: User, parts: Sequence[str], *, writes: bool
+) -> tuple[PathProblem | None, Path]:
+    path = Path()
+    for part in parts:
+        if not _allows(root, user, path, os.X_OK):
+            return PathProblem.NOT_ENTERED, path
+        if not (root / path / part).exists():
+            if not writes:
+                return PathProblem.MISSING, path / part
+            break  # The service may have tried to create it.
+        path /= part
+    else:
+        if not (root / path).is_socket() and not _allows(root, user, path, os.R_OK):
+            return PathProblem.NOT_READ, path
+    return _write_problem(root, user, path) if writes else None, path
+
+
+def _write_problem(root: Path, user: User, path: Path) -> PathProblem | None:
+    space = os.statvfs(root / path)
+    free = (space.f_bavail if user.uid else space.f_bfree) * space.f_frsize
+    if space.f_flag & os.ST_RDONLY and not (root / path).is_socket():
+        return PathProblem.READ_ONLY
+    if not _allows(root, user, path, os.W_OK):
+        return PathProblem.NOT_WRITTEN
+    is_full = (space.f_blocks and free < MIN_FREE_BYTES) or (space.f_files and not space.f_ffree)
+    return PathProblem.FULL if is_full else None
+
+
+def _allows(root: Path, user: User, path: Path, mode: int) -> bool:
+    # Only a child that changes its user starts in the process's root.
+    seen = path if is_other(user) else root / path
+    return not user.uid or holds_for(user, lambda: os.access(seen, mode), str(root))
+
+
+def _group(gid: int) -> str:
+    with suppress(KeyError):
+        return grp.getgrgid(gid).gr_name
+    return str(gid)
+
+
+def _attributes(status: os.stat_result) -> str:
+    minutes = max(0, int(time.time() - status.st_ctime) // 60)
+    units = ((2_880, 1_440, "days"), (120, 60, "h"), (1, 1, "min"))
+    age = next(
+        (f"{minutes // size} {it} ago" for at, size, it in units if minutes >= at), "just now"
+    )
+    owner = f"{user_name(status.st_uid)}:{_group(status.st_gid)}"
+    return f"{owner}, {stat.S_IMODE(status.st_mode):04o}, changed {age}"
+
+
+def changed_files(pid: int, directory: str) -> list[str]:
+    """Return the files below a directory of process ``pid`` that changed last. Links are not followed."""
+    root, deadline_s = f"/proc/{pid}/root", time.monotonic() + SEARCH_S
+    found: list[tuple[float, str]] = []
+    pending, count = [path_in_root(pid, directory)], 0
+    for folder in pending:
+        with suppress(OSError), os.scandir(folder) as entries:
+            for entry in entries:
+                if (count := count + 1) > MAX_ENTRIES or time.monotonic() > deadline_s:
+                    pending.clear()
+                    break
+                status = entry.stat(follow_symlinks=False)
+                if stat.S_ISDIR(status.st_mode) and entry.name not in _NOT_SEARCHED:
+                    pending.append(entry.path)
+                elif stat.S_ISREG(status.st_mode) and not entry.name.endswith((".log", ".pyc")):
+                    found.append((status.st_ctime, entry.path.removeprefix(root)))
+    newest = sorted(found, reverse=True)[:MAX_CHANGED]
+    return [path for changed_s, path in newest if changed_s > time.time() - RECENT_S]
