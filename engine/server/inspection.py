@@ -27,7 +27,7 @@ from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.clock import SystemClock
-from engine.core.lifecycle import ON_DEMAND
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.discovered import (
@@ -193,7 +193,7 @@ def _failed_services(
         state = states.get(service.name)
         if state is None or state.on_purpose:
             continue
-        if not state.alive and state.exit not in ("", "code 0"):
+        if not state.alive and state.exit not in ("", CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND):
             what = "failed in its last run" if service.job else "is not running"
             summary = f"{service.name} {what} ({state.exit})."
             is_critical = not service.job

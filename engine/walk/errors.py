@@ -24,6 +24,7 @@ _MANAGER = re.compile(
     r"^(?:Failed to start |\S+\.service: (?:Failed with|Start request|(?:Main|Control) process))"
     r'|"(?:GET|HEAD|POST|PUT) \S+ HTTP/[\d.]+" \d{3}'
 )
+_PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
 _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
@@ -66,7 +67,7 @@ def decisive_error(lines: Sequence[str]) -> LoggedError | None:
     # Java prints the innermost exception last, and Python prints it first.
     causes = [at for at, it in enumerate(lines) if at > index and it.startswith("Caused by: ")]
     index = causes[-1] if causes else index
-    line = lines[index].partition(", client: ")[0]
+    line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0])
     frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in lines[:index][::-1][:6])
     paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]
     located = (it for it in paths if re.search(rf"{re.escape(it)}\W*(?::|(?:on )?line )\d", line))

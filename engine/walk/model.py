@@ -142,6 +142,10 @@ class System(Protocol):
         """Return the id and the name of the process that listens on a port in a service's network."""
         ...
 
+    def port_name(self, port: int) -> str:
+        """Return the conventional name of a TCP port, or an empty string."""
+        ...
+
     def firewall(self, caller: str, address: Address) -> Cause | None:
         """Return the firewall rule that blocks a connection, as a cause."""
         ...

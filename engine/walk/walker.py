@@ -29,6 +29,7 @@ from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_QUOTE_CHARS = 6, 8, 300
 _LOCAL_HOSTS = frozenset({"", "localhost", "127.0.0.1", "::1", "0.0.0.0", "::"})  # noqa: S104 - Only compared.
+_WEB_PORTS = (80, 443)
 _NO_REQUEST = Response(ProbeResult(""), {}, {})
 
 
@@ -119,6 +120,10 @@ class _Walker:
         # The proxy's log also holds what a FastCGI application wrote to its standard error.
         relayed = self._response.lines.get(site.proxy, ())
         if result.is_failure:
+            # Another process may hold the address of a service that could not start.
+            owners = (self._ask_owner(it) for it in upstreams if _is_local(it))
+            if cause := next(filter(None, owners), None):
+                return cause if len(upstreams) == 1 else _suspected(cause)
             scripts = [it for it in relayed if "in stderr" in it or "AH01071" in it]
             causes = [self.ask(it, directory, scripts) for it in dict.fromkeys(backends)]
             if found := sorted(filter(None, causes), key=lambda it: not it.is_confirmed):
@@ -158,7 +163,11 @@ class _Walker:
             # Nothing shows that the request needed this address, so it is only a suspect.
             if _is_local(address) and self._connect(name, address):
                 return _suspected(self._why_unreachable(name, address))
-        return self._unproven_cause(service, error, directory) if error is not None else None
+        if error is not None:
+            return self._unproven_cause(service, error, directory)
+        if self._response.result.status != 500:
+            return None
+        return self._unreadable_change(name, self._system.changed_files(name, directory))
 
     def _connect(self, caller: str, address: Address) -> int | None:
         if (caller, address) not in self._connections:
@@ -199,31 +208,38 @@ class _Walker:
         return self._why_nothing_listens(address, subject)
 
     def _why_nothing_listens(self, address: Address, subject: CheckedObject) -> Cause:
-        """Find the service whose definition or log names an address on which nothing listens."""
+        summary = f"Nothing listens on {subject.name}."
+        if cause := self._ask_owner(address):
+            return replace(cause, summary=f"{summary} {cause.summary}")
         services = [it for it in self._services.values() if not it.is_job]
-        stopped = [it for it in services if not it.is_running][:MAX_STOPPED]
-        for service in stopped:
-            lines = self._system.last_lines(service.name)
-            own = (it for it in lines if "listen" in it.lower() or "in use" in it.lower())
-            text = "\n".join((self._system.definition(service.name), *own))
-            if names_address(text, address) and (cause := self.ask(service.name)):
-                return replace(cause, summary=f"Nothing listens on {subject.name}. {cause.summary}")
-        failed = [it for it in stopped if not it.was_stopped] or stopped
-        if len(failed) == 1 and (cause := self.ask(failed[0].name)):
-            summary = f"Nothing listens on {subject.name}. {cause.summary}"
-            return replace(cause, is_confirmed=False, summary=summary)
         called = {at for it in services for at in it.calls}
         idle = [
-            f"{it.name} on {it.listeners[0].path or it.listeners[0]}"
+            f"{it.name} on {at.path or at}"
             for it in services
-            if it.listeners and not any(_is_same(at, to) for at in it.listeners for to in called)
+            if not any(_is_same(at, to) for at in it.listeners for to in called)
+            for at in it.listeners[:1]
+            if at.port not in _WEB_PORTS
         ]
-        summary = f"Nothing listens on {subject.name}."
-        if stopped:
-            summary += f" Not running: {', '.join(it.name for it in stopped)}."
+        if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
+            summary += f" Not running: {', '.join(stopped)}."
         if idle:
             summary += f" Listening without a known caller: {', '.join(idle[:MAX_ADDRESSES])}."
         return Cause(not stopped, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
+
+    def _ask_owner(self, address: Address) -> Cause | None:
+        """Ask the service that is not running although it should listen on ``address``."""
+        services = self._services.values()
+        stopped = [it.name for it in services if not (it.is_running or it.is_job)][:MAX_STOPPED]
+        for name in stopped:
+            lines = self._system.last_lines(name)
+            own = (it for it in lines if "listen" in it.lower() or "in use" in it.lower())
+            text = "\n".join((self._system.definition(name), *own))
+            if names_address(text, address) and (cause := self.ask(name)):
+                return cause
+        # A convention, such as a well-known port, is no proof.
+        label = address.path or self._system.port_name(address.port)
+        named = (it for it in stopped if it.partition("@")[0].removesuffix("-server") in label)
+        return _suspected(next(filter(None, map(self.ask, named)), None))
 
     def _why_not_running(self, service: WalkedService) -> Cause:
         name, subject = service.name, CheckedObject("service", service.name)
@@ -232,7 +248,7 @@ class _Walker:
         start = shlex.join(("systemctl", "start", service.unit)) if service.unit else ""
         if service.was_stopped:
             return Cause(True, subject, f"{name} was stopped.", start)
-        if reason.startswith(("signal", "out of memory")):
+        if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
             return Cause(True, subject, f"{name} was killed ({reason}).", service.log_command)
         error = decisive_error(self._system.last_lines(name))
         if error is None:
@@ -319,26 +335,29 @@ class _Walker:
                 )
                 return path_cause(name, test, is_tied=bool(expected))
             if test.problem is None:
-                self.steps.append(Step(f"{name} → {shown}", StepResult.PASSED))
+                self.steps.append(Step(f"{name} → {shown}", StepResult.PASSED, "accessible"))
+        return None
+
+    def _unreadable_change(self, name: str, changed: Sequence[str]) -> Cause | None:
+        """Return a recently changed file that a service cannot read, as a suspect."""
+        for path in changed:
+            test = self._system.test_path(name, path, writes=False)
+            if test is not None and test.problem in (PathProblem.NOT_READ, PathProblem.NOT_ENTERED):
+                self.steps.append(Step(f"{name} → {path}", StepResult.FAILED, str(test.problem)))
+                return path_cause(name, test, is_tied=False)
         return None
 
     def _unproven_cause(self, service: WalkedService, error: LoggedError, directory: str) -> Cause:
         """Return the error itself as the suspect, or a recently changed file that explains it."""
         name, changed = service.name, self._system.changed_files(service.name, directory)
-        for path in changed:
-            test = self._system.test_path(name, path, writes=False)
-            if test is not None and test.problem in (PathProblem.NOT_READ, PathProblem.NOT_ENTERED):
-                cause = path_cause(name, test, is_tied=False)
-                return replace(cause, summary=f"{cause.summary} It logs {_quote(error)}.")
-        summary, subject = f"{name} fails with {_quote(error)}", CheckedObject("service", name)
+        if cause := self._unreadable_change(name, changed):
+            return cause
+        summary, subject = f"{name} reports {_quote(error)}.", CheckedObject("service", name)
+        is_suspect = error.source in (*changed, *error.paths) or "Syntax" in error.line
         source = self._system.test_path(name, error.source, writes=False) if error.source else None
-        if (
-            source is not None
-            and source.attributes
-            and (error.source in changed or error.source in error.paths or "Syntax" in error.line)
-        ):
-            summary += f" in {error.source} ({source.attributes})"
-            subject = CheckedObject("path", error.source)
+        if source is not None and source.attributes and is_suspect:
+            summary += f" The error is in {source.path} ({source.attributes})."
+            subject = CheckedObject("path", source.path)
         elif changed:
-            summary += f". The newest change among its files is {changed[0]}"
-        return Cause(False, subject, f"{summary}.", service.log_command)
+            summary += f" The newest change among its files is {changed[0]}."
+        return Cause(False, subject, summary, service.log_command)

@@ -130,6 +130,12 @@ class LocalSystem:
         pid = next((it for it in pids if inodes & socket_inodes(it)), 0)
         return (pid, redact_example(proc_text(pid, "comm").strip())) if pid else None
 
+    def port_name(self, port: int) -> str:
+        """Return the name of a port in ``/etc/services``."""
+        with suppress(OSError):
+            return socket.getservbyport(port, "tcp")
+        return ""
+
     def firewall(self, caller: str, address: Address) -> Cause | None:
         """Return the rule that blocks a connection of ``caller``."""
         users, host = self._users(caller), self._resolve(caller, address.host)
