@@ -32,6 +32,8 @@ _HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?:[a-z][\w-]*\.)+[a-z
 _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
 _BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
 _SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
+_OWN_VARIABLE = re.compile(r"(?:HTTP_|APP_|SERVER_)?PORT=|\w*(?:BIND|LISTEN|URLS|CMD_ARGS)\w*=")
+_CALLEE = re.compile(r"[A-Z][A-Z\d_]*=|\S*(?<!tcp)(?<!unix)://(?!0\.0\.0\.0)")
 _ERROR_NUMBERS = (
     (errno.EADDRINUSE, r"address already in use|EADDRINUSE|connection in use"),
     (errno.EROFS, r"read-?only file system|EROFS"),
@@ -104,3 +106,9 @@ def names_address(text: str, address: Address) -> bool:
     return bool(
         re.search(rf"(?i)(?:[\w\]]:|port[ =:]+|-p ?| :{{1,3}}){address.port}\b(?![.:])", text)
     )
+
+
+def without_callees(definition: str) -> str:
+    """Remove the variables and URLs by which a service's definition names other servers."""
+    words = (it.strip('"') for it in definition.split())
+    return " ".join(it for it in words if _OWN_VARIABLE.match(it) or not _CALLEE.match(it))

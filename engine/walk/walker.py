@@ -14,7 +14,7 @@ from engine.checks.sites.targets import PageTarget
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability
 from engine.topology.proxy.model import Address
-from engine.walk.errors import LoggedError, decisive_error, names_address
+from engine.walk.errors import LoggedError, decisive_error, names_address, without_callees
 from engine.walk.model import (
     Cause,
     PathProblem,
@@ -224,7 +224,7 @@ class _Walker:
             summary += f" Not running: {', '.join(stopped)}."
         if idle:
             summary += f" Listening without a known caller: {', '.join(idle[:MAX_ADDRESSES])}."
-        return Cause(not stopped, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
+        return Cause(False, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
 
     def _ask_owner(self, address: Address) -> Cause | None:
         """Ask the service that is not running although it should listen on ``address``."""
@@ -233,9 +233,17 @@ class _Walker:
         for name in stopped:
             lines = self._system.last_lines(name)
             own = (it for it in lines if "listen" in it.lower() or "in use" in it.lower())
-            text = "\n".join((self._system.definition(name), *own))
+            text = "\n".join((without_callees(self._system.definition(name)), *own))
             if names_address(text, address) and (cause := self.ask(name)):
                 return cause
+        idle = [it for it in services if it.is_running and not (it.listeners or it.is_job)]
+        for service in idle[:MAX_STOPPED] if not self._listening_at(address) else ():
+            # A server may keep trying to listen, or be started again and again.
+            error = decisive_error(self._system.last_lines(service.name))
+            is_in_use = error is not None and error.number == errno.EADDRINUSE
+            if error and is_in_use and any(_is_same(address, it) for it in error.addresses):
+                self.steps.append(Step(f"{service.name} logged", StepResult.FAILED, _quote(error)))
+                return self._test_mentions(service, error)
         # A convention, such as a well-known port, is no proof.
         label = address.path or self._system.port_name(address.port)
         named = (it for it in stopped if it.partition("@")[0].removesuffix("-server") in label)
@@ -292,17 +300,18 @@ class _Walker:
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
         name = service.name
         if error.number == errno.EADDRINUSE:
-            for address in error.addresses:
-                holder = self._system.holder(name, address.port)
+            for port in (it.port for it in error.addresses):
+                holder = self._system.holder(name, port)
                 if holder is not None and holder[0] not in service.pids:
                     summary = (
-                        f"{name} cannot listen on port {address.port}, because {holder[1]} "
+                        f"{name} cannot listen on port {port}, because {holder[1]} "
                         f"(process {holder[0]}) holds it."
                     )
-                    subject = CheckedObject("address", f":{address.port}")
+                    subject = CheckedObject("address", f":{port}")
                     return Cause(True, subject, summary, f"ps -fp {holder[0]}")
             return None
-        sockets = (Address(path=it) for it in error.paths)
+        sockets = (Address(path=it) for it in error.paths if "sock" in it or ".s.PGSQL." in it)
+        is_absent = error.number in (errno.ECONNREFUSED, errno.ENOENT)
         used = (*service.calls, *(at for it in self._services.values() for at in it.listeners))
         for mentioned in (*error.addresses, *sockets):
             # The log only selects among the addresses that the system is known to use.
@@ -313,10 +322,10 @@ class _Walker:
                 callees = (self.ask(it.name) for it in self._listening_at(address))
                 if cause := next(filter(None, callees), None):
                     return cause
-            elif address is None and error.number == errno.ECONNREFUSED and _is_local(mentioned):
+            elif address is None and is_absent and _is_local(mentioned):
                 subject = CheckedObject("address", mentioned.path or str(mentioned))
                 if mentioned.path or self._system.holder(name, mentioned.port) is None:
-                    return _suspected(self._why_nothing_listens(mentioned, subject))
+                    return self._why_nothing_listens(mentioned, subject)
         return self._test_paths(name, error)
 
     def _test_paths(self, name: str, error: LoggedError) -> Cause | None:

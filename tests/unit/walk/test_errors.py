@@ -1,0 +1,65 @@
+"""The decisive error is found without a pattern for it."""
+
+import errno
+
+import pytest
+
+from engine.topology.proxy.model import Address
+from engine.walk.errors import decisive_error, names_address, without_callees
+
+PYTHON = """\
+[WARNING] could not load the optional cache
+Traceback (most recent call last):
+  File "/srv/a/db.py", line 3, in connect
+    raise OperationalError("not this line")
+psycopg.OperationalError: connection to server at "127.0.0.1", port 5432 failed: Connection refused
+The above exception was the direct cause of the following exception:
+django.db.utils.OperationalError: the wrapper"""
+JAVA = """\
+jakarta.servlet.ServletException: Request processing failed
+\tat shop.Cart.add(Cart.java:12)
+Caused by: shop.StorageException: no cart
+Caused by: java.nio.file.AccessDeniedException: /var/lib/shop/carts"""
+NGINX = (
+    '2026/01/01 10:00:00 [crit] 7#7: *1 open() "/srv/www/index.html" failed (13: Permission denied)'
+    ', client: 127.0.0.1, request: "GET /etc/shadow HTTP/1.1", host: "evil.example:25"'
+)
+
+
+def test_the_innermost_exception_is_decisive():
+    error = decisive_error(PYTHON.splitlines())
+    assert (error.number, error.source) == (errno.ECONNREFUSED, "/srv/a/db.py")
+    assert error.addresses == (Address("127.0.0.1", 5432),)
+    assert decisive_error(JAVA.splitlines()).paths == ("/var/lib/shop/carts",)
+
+
+def test_a_visitors_request_is_no_mention():
+    error = decisive_error([NGINX])
+    assert (error.number, error.paths, error.addresses) == (
+        errno.EACCES,
+        ("/srv/www/index.html",),
+        (),
+    )
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["started", '127.0.0.1 - - [x] "GET /error HTTP/1.1" 200 -', "Failed to start shop.service."],
+)
+def test_routine_lines_are_no_errors(line):
+    assert decisive_error([line]) is None
+
+
+@pytest.mark.parametrize(
+    ("definition", "listens"),
+    [
+        ("gunicorn -b 127.0.0.1:8001 app", True),
+        ("node server.js PORT=8001", True),
+        ("puma -b tcp://127.0.0.1:8001", True),
+        ("worker API_URL=http://127.0.0.1:8001 DB_PORT=8001", False),
+        ("worker --broker redis://localhost:8001/0", False),
+        ("gunicorn -b 127.0.0.1:80012 app", False),
+    ],
+)
+def test_a_client_does_not_own_the_address_that_it_calls(definition, listens):
+    assert names_address(without_callees(definition), Address("127.0.0.1", 8001)) is listens

@@ -1,0 +1,179 @@
+"""Walks against real sockets, files and processes. A small server in this process is the proxy."""
+
+import os
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+
+from engine.checks.model import CheckReport
+from engine.checks.sites.targets import PageTarget
+from engine.core.codec import Malformed
+from engine.server.inspection_walks import run_walks
+from engine.topology.health import Availability
+from engine.topology.model import Route, Site, SystemMap
+from engine.topology.proxy.model import Address, RouteKind
+from engine.walk.model import WalkedService
+from engine.walk.printing import walk_lines
+from engine.walk.read.logs import file_lines
+from engine.walk.read.system import LocalSystem
+from engine.walk.walker import walk_service, walk_site
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can test as another user")
+NOBODY = 65_534
+
+
+class Machine:
+    """A proxy and an application that run as nobody. Each request makes the application log ``error``."""
+
+    def __init__(self, directory, pid):
+        self.directory, self.pid, self.status, self.error = directory, pid, 500, ""
+        self.log, self.calls, machine = directory / "app.log", (), self
+        self.log.write_text("OSError: an old error: No such file or directory: '/old'\n")
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self):
+                with machine.log.open("a") as log:
+                    print(machine.error, file=log)
+                self.send_response(machine.status)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        self.proxy = HTTPServer(("127.0.0.1", 0), Handler)
+        (directory / "run").mkdir()
+        self.upstream = Address(path=f"{directory}/run/app.sock")
+        self.listener = socket.socket(socket.AF_UNIX)
+        self.listener.bind(self.upstream.path)
+        self.listener.listen()
+        Path(self.upstream.path).chmod(0o666)
+
+    def walk(self):
+        route = Route("/", RouteKind.UPSTREAM, (self.upstream,), ("app",))
+        site = Site(
+            "a.test", "proxy", ("a.test",), Address(*self.proxy.server_address), routes=(route,)
+        )
+        services = {
+            "proxy": WalkedService(name="proxy", pids=(self.pid,)),
+            "app": WalkedService(
+                name="app",
+                pids=(self.pid,),
+                listeners=(self.upstream,),
+                calls=self.calls,
+                log_files=(str(self.log),),
+            ),
+        }
+        return walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
+
+
+@pytest.fixture
+def machine():
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as name,
+        subprocess.Popen(
+            ["/bin/cat"], user=NOBODY, group=NOBODY, cwd="/", bufsize=0, **pipes
+        ) as it,
+    ):
+        it.stdin.write(b"\n")
+        it.stdout.readline()
+        Path(name).chmod(0o755)
+        found = Machine(Path(name), it.pid)
+        threading.Thread(target=found.proxy.serve_forever, args=(0.01,), daemon=True).start()
+        with found.listener, found.proxy:
+            yield found
+            found.proxy.shutdown()
+        it.kill()
+
+
+def test_a_healthy_site_has_no_cause(machine):
+    machine.status = 200
+    walk = machine.walk()
+    assert (walk.state, walk.cause) == (Availability.UP, None)
+
+
+@pytest.mark.parametrize("status", [502, 401])
+def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(machine, status):
+    machine.status, run = status, machine.directory / "run"
+    run.chmod(0o700)
+    lines = list(walk_lines(machine.walk()))
+    assert lines[:3] == [
+        f"a.test is down (HTTP {status})",
+        "  ✓ proxy",
+        f"  ✗ proxy → {run}/app.sock: permission denied",
+    ]
+    assert lines[3].startswith(f"Cause (confirmed): proxy runs as nobody and cannot enter {run} (")
+    subprocess.run(lines[4].removeprefix("Next: "), shell=True, check=True)
+    machine.status = 401
+    assert machine.walk().state is Availability.UNKNOWN
+
+
+def test_a_test_confirms_or_rules_out_what_an_error_mentions(machine):
+    key = machine.directory / "key"
+    machine.error = f"FrobnicatorError: Permission denied: '{key}'"
+    key.write_text("content of the key")
+    key.chmod(0o600)
+    cause = machine.walk().cause
+    assert (cause.is_confirmed, cause.object.name) == (True, str(key))
+    assert cause.next_command == f"namei -l {key}"
+    key.chmod(0o666)
+    assert not machine.walk().cause.is_confirmed
+    key.unlink()
+    machine.error = f"FrobnicatorError: No such file or directory: '{key}'"
+    assert machine.walk().cause.summary == f"app needs {key}, which does not exist."
+
+
+@pytest.mark.parametrize("is_used", [False, True])
+def test_a_log_cannot_cause_a_connection_to_an_unknown_address(machine, is_used):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = Address(*server.getsockname())
+        machine.error, machine.calls = (
+            f"Error: connect ECONNREFUSED {address}",
+            (address,) * is_used,
+        )
+        assert not machine.walk().cause.is_confirmed
+        server.setblocking(False)
+        if is_used:
+            server.accept()[0].close()
+        else:
+            with pytest.raises(BlockingIOError):
+                server.accept()
+
+
+def test_a_suspended_process_is_the_cause(machine):
+    os.kill(machine.pid, signal.SIGSTOP)
+    os.waitid(os.P_PID, machine.pid, os.WSTOPPED)
+    assert machine.walk().cause.next_command == f"kill -CONT {machine.pid}"
+
+
+def test_the_holder_of_a_port_is_named(machine):
+    port = machine.proxy.server_address[1]
+    machine.log.write_text(f"Error: listen EADDRINUSE: address already in use :::{port}\n")
+    service = WalkedService(
+        name="app", is_running=False, exit="code 1", log_files=(str(machine.log),)
+    )
+    cause = walk_service("app", {"app": service}, LocalSystem({"app": service}, 1)).cause
+    assert (cause.is_confirmed, cause.next_command) == (True, f"ps -fp {os.getpid()}")
+
+
+def test_a_users_link_does_not_make_a_private_file_a_log(machine):
+    private, logs = machine.directory / "private", machine.directory / "logs"
+    private.write_text("error: secret\n")
+    logs.mkdir()
+    os.chown(logs, NOBODY, NOBODY)
+    (logs / "app.log").symlink_to(private)
+    assert file_lines(str(logs / "app.log")) == ["error: secret"]
+    private.chmod(0o600)
+    assert file_lines(str(logs / "app.log")) == []
+
+
+def test_an_unknown_target_lists_the_known_ones():
+    report = CheckReport(at_ms=0, system_map=SystemMap(sites=(Site("a.test", "proxy"),)))
+    with pytest.raises(Malformed, match=r"Found: a\.test, app"):
+        list(run_walks("https://b.test/", {"app": WalkedService(name="app")}, report, ()))
