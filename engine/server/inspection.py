@@ -1,5 +1,6 @@
 """Runs all direct checks once on this machine, with discovered services and without settings."""
 
+import asyncio
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
@@ -27,6 +28,7 @@ from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.remediation.orchestrators.accounts import account_of
@@ -44,6 +46,8 @@ from engine.topology.builder import MapMemory
 from engine.topology.health import Availability
 from engine.walk.model import Walk, WalkedService
 
+WALKS_TIMEOUT_S = 60.0
+"""The limit for all walks, because a test of a path on a dead network mount never returns."""
 SERVER_PROGRAMS = frozenset(
     {
         "postgres",
@@ -105,20 +109,40 @@ async def inspect_machine(
     mapper = scheduler.collector(MapCollector.name)
     memory = (mapper.memory if isinstance(mapper, MapCollector) else None) or MapMemory()
     by_name = {it.name: it for it in found}
-    walked = {
-        it.name: with_addresses(_walked(it, by_name.get(it.name), states.get(it.name)), memory)
-        for it in services
-    }
-    walks = await run_in_daemon_thread(lambda: list(run_walks(target, walked, report, config.site)))
+    walked = {it.name: _walked(it, by_name.get(it.name), states.get(it.name)) for it in services}
+
+    def walk() -> Iterator[Walk]:
+        addressed = {name: with_addresses(it, memory) for name, it in walked.items()}
+        yield from run_walks(target, addressed, report, config.site)
+
+    walks, unfinished = await _finished_walks(walk())
     failed = list(_failed_services(found, states))
     failed += _walk_findings(walks, (*report.findings, *failed), walked)
     down = (it for it in failed if not config.ignores(it))
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it, walked))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
-    collectors = (*report.collectors, *_discovery_statuses(results))
+    collectors = (*report.collectors, *_discovery_statuses(results), *unfinished)
     report = msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
     return Inspection(services, report, tuple(walks))
+
+
+async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[CollectorStatus]]:
+    """Return the walks that end in time, and a status if one hangs or raises an exception."""
+    done: list[Walk] = []
+    try:
+        async with asyncio.timeout(WALKS_TIMEOUT_S):
+            while (walk := await run_in_daemon_thread(next, walks, None)) is not None:
+                done.append(walk)
+    except Malformed:
+        raise
+    except TimeoutError:
+        error = f"a test did not end within {WALKS_TIMEOUT_S:g} s"
+    except Exception as raised:
+        error = redact_example(f"{type(raised).__name__}: {raised}")
+    else:
+        return done, []
+    return done, [CollectorStatus(name="walks", checks=(SITE_DOWN.id,), error=error)]
 
 
 def _walked(

@@ -63,7 +63,9 @@ def run_walks(
         order = [it.name for it in sorted(unwell, key=lambda it: it.state is not Availability.DOWN)]
         by_name = {it.name: it for it in system_map.sites}
         sites = [by_name[it] for it in order if it in by_name]
-        names = [it.name for it in services.values() if _has_failed(it, system_map)]
+        running = (it.name for it in services.values() if it.is_running)
+        has_proxy = bool(system_map.sites) or any(map(program_named, running))
+        names = [it.name for it in services.values() if _has_failed(it, has_proxy=has_proxy)]
     explained = set[str]()
     for site in sites:
         detail = health[site.name].detail if site.name in health else ""
@@ -83,12 +85,12 @@ def run_walks(
             yield walk_service(name, services, LocalSystem(services, TIMEOUT_S))
 
 
-def _has_failed(service: WalkedService, system_map: SystemMap) -> bool:
-    """Check whether a service is down unasked. A stopped proxy counts if no site is left."""
+def _has_failed(service: WalkedService, *, has_proxy: bool) -> bool:
+    """Check whether a service is down unasked. A stopped proxy counts if no other is left."""
     if service.is_running or service.is_job:
         return False
     if service.was_stopped:
-        return program_named(service.name) is not None and not system_map.sites
+        return program_named(service.name) is not None and not has_proxy
     return service.exit not in ("", "code 0")
 
 

@@ -27,7 +27,8 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
         summary = f"{service} needs {path}, which does not exist."
     elif test.problem in _DENIED:
         summary = f"{service} runs as {test.user} and {test.problem} {path} ({test.attributes})."
-        if is_socket and test.is_certain:
+        is_home = path == "/root" or path.rpartition("/")[0] == "/home"
+        if is_socket and test.is_certain and not is_home:
             rights = "g+x" if test.problem is PathProblem.NOT_ENTERED else "g+rw"
             steps = (("chgrp", test.group, path), ("chmod", rights, path))
             command = " && ".join(map(shlex.join, steps))

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckedObject
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import PageTarget
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability
 from engine.topology.proxy.model import Address
@@ -50,6 +51,9 @@ def walk_site(page: PageTarget, services: Mapping[str, WalkedService], system: S
 
 def walk_service(name: str, services: Mapping[str, WalkedService], system: System) -> Walk:
     """Ask a service that no site leads to why it does not work."""
+    service = services[name]
+    if service.is_job and not service.is_running and service.exit in ("", CLEAN_EXIT, NOT_RUN_YET):
+        return Walk(name, Availability.UNKNOWN, f"{name} is a job that waits for its next run")
     walker = _Walker(services, system, _NO_REQUEST)
     cause = walker.ask(name)
     if not services[name].is_running:
@@ -190,7 +194,12 @@ class _Walker:
         if address.path and number == errno.EACCES:
             test = self._system.test_path(caller, address.path, writes=True)
             if test is not None and test.problem is not None:
-                return path_cause(caller, test, is_tied=True, is_socket=True)
+                # A link may lead to any file, and a container's path is another one on the host.
+                is_on_route = f"{address.path}/".removeprefix("/var").startswith(
+                    f"{test.path}/".removeprefix("/var")
+                )
+                is_safe = is_on_route and not self._services[caller].is_container
+                return path_cause(caller, test, is_tied=True, is_socket=is_safe)
         if not address.path and (rule := self._system.firewall(caller, address)):
             return rule
         subject = CheckedObject("path" if address.path else "address", shown)
@@ -229,7 +238,10 @@ class _Walker:
     def _ask_owner(self, address: Address) -> Cause | None:
         """Ask the service that is not running although it should listen on ``address``."""
         services = self._services.values()
-        stopped = [it.name for it in services if not (it.is_running or it.is_job)][:MAX_STOPPED]
+        # A service that was stopped on purpose may have been replaced by the one that listens.
+        is_replaced = any(it.is_running for it in self._listening_at(address))
+        down = (it for it in services if not (it.is_running or it.is_job))
+        stopped = [it.name for it in down if not (is_replaced and it.was_stopped)][:MAX_STOPPED]
         for name in stopped:
             lines = self._system.last_lines(name)
             own = (it for it in lines if "listen" in it.lower() or "in use" in it.lower())
@@ -330,6 +342,7 @@ class _Walker:
 
     def _test_paths(self, name: str, error: LoggedError) -> Cause | None:
         expected = EXPECTED_PROBLEMS.get(error.number, ())
+        suspect = None
         # The file in which an error arose was readable, and need not be writable.
         for path in (it for it in error.paths if it != error.source or not error.number):
             writes = bool(expected) and error.number != errno.ENOENT
@@ -342,10 +355,16 @@ class _Walker:
                 test = test._replace(
                     path=test.path if test.attributes else redact_example(test.path)
                 )
-                return path_cause(name, test, is_tied=bool(expected))
+                # If not even its first directory exists, the path may be that of a URL.
+                is_absent = test.problem is PathProblem.MISSING and test.path.count("/") == 1
+                if not (
+                    is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
+                ):
+                    return path_cause(name, test, is_tied=bool(expected))
+                suspect = suspect or path_cause(name, test, is_tied=False)
             if test.problem is None:
                 self.steps.append(Step(f"{name} → {shown}", StepResult.PASSED, "accessible"))
-        return None
+        return suspect
 
     def _unreadable_change(self, name: str, changed: Sequence[str]) -> Cause | None:
         """Return a recently changed file that a service cannot read, as a suspect."""

@@ -38,7 +38,7 @@ from engine.walk.read import logs, paths
 from engine.walk.read.firewall import blocking_rule
 
 CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S = 1.5, 1.5, 0.3
-MAX_USERS = 4
+MAX_USERS, MAX_HOSTS = 4, 4
 _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
 _PROPERTIES = "ExecStart,Environment,User,DynamicUser,RootDirectory,WorkingDirectory,InvocationID"
 _SHARED_DIRECTORIES = frozenset({"", "/", "/root", "/home", "/tmp", "/usr", "/var", "/run"})  # noqa: S108 - Only compared.
@@ -80,11 +80,14 @@ class LocalSystem:
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""
         users, pid = self._users(caller), self._pid(caller)
-        host = "" if address.path else self._resolve(caller, address.host)
-        if not users or not (address.path or host):
+        if not users or not (address.path or 0 < address.port < 1 << 16):
             return None
-        numbers = [_connect(pid, it, address, host) for it in users]
-        return 0 if 0 in numbers else numbers[0]
+        numbers: list[int | None] = []
+        for host in ("",) if address.path else self._resolve(caller, address.host):
+            numbers += (_connect(pid, it, address, host) for it in users)
+            if 0 in numbers:
+                return 0
+        return next(iter(numbers), None)
 
     def test_path(self, service: str, path: str, *, writes: bool) -> PathTest | None:
         """Test a path as ``service``."""
@@ -138,7 +141,7 @@ class LocalSystem:
 
     def firewall(self, caller: str, address: Address) -> Cause | None:
         """Return the rule that blocks a connection of ``caller``."""
-        users, host = self._users(caller), self._resolve(caller, address.host)
+        users, host = self._users(caller), next(iter(self._resolve(caller, address.host)), "")
         uid = users[0].uid if users else None
         rule = blocking_rule(self._pid(caller), host, address.port, uid=uid) if host else None
         if rule is None:
@@ -177,16 +180,16 @@ class LocalSystem:
         users = ([it for it in users if it.uid] or users)[:MAX_USERS]
         return [it for it in users if os.geteuid() in (0, it.uid)]
 
-    def _resolve(self, caller: str, host: str) -> str:
+    def _resolve(self, caller: str, host: str) -> tuple[str, ...]:
         if host in ("", "localhost", "0.0.0.0", "::"):  # noqa: S104 - Only compared.
-            return "127.0.0.1"
+            return ("127.0.0.1", "::1") if host in ("localhost", "::") else ("127.0.0.1",)
         if ":" in host or is_address(host):
-            return host
+            return (host,)
         found = read_hosts_file(self._pid(caller)).get(host)
         # A container has its own resolver.
         if not found and not self._services[caller].is_container:
             found = self._names.resolve([host]).get(host)
-        return found[0] if found else ""
+        return found[:MAX_HOSTS] if found else ()
 
 
 def _connect(pid: int, user: User, address: Address, host: str) -> int | None:
