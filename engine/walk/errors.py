@@ -13,7 +13,7 @@ from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS = 1_000, 4
 _ERROR = re.compile(
-    r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfail(?:ed|ure)|denied|refused|cannot|can't"
+    r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfailed|failure|denied|refused|cannot|can't"
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
 )
 _EXCEPTION = re.compile(r"\b[\w.]*(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
@@ -56,6 +56,14 @@ class LoggedError(NamedTuple):
     """The TCP addresses. The host is empty if the line has only a port."""
     source: str = ""
     """The file in which the error arose."""
+
+    @property
+    def is_write(self) -> bool:
+        """Whether the line says that something was to be written."""
+        return (
+            re.search(r"(?i)write|writing|writable|create|mkdir|append|rename", self.line)
+            is not None
+        )
 
 
 def decisive_error(lines: Sequence[str]) -> LoggedError | None:

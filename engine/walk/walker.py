@@ -111,6 +111,8 @@ class _Walker:
         if result.is_complete:
             return None
         directory = route.directory if route is not None else ""
+        if directory and result.is_missing:
+            failing = []  # The proxy has looked for a file, and did not need the upstream.
         self.is_unreachable = bool(failing) and len(failing) == len(upstreams)
         if self.is_unreachable or (failing and result.status in (502, 503, 504)):
             cause = self._why_unreachable(site.proxy, failing[0])
@@ -360,7 +362,9 @@ class _Walker:
                 if not (
                     is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
                 ):
-                    return path_cause(name, test, is_tied=bool(expected))
+                    # A denied read may come from a sandbox, while the file is rightly read-only.
+                    is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write
+                    return path_cause(name, test, is_tied=bool(expected) and not is_guess)
                 suspect = suspect or path_cause(name, test, is_tied=False)
             if test.problem is None:
                 self.steps.append(Step(f"{name} → {shown}", StepResult.PASSED, "accessible"))

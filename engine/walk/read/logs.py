@@ -2,7 +2,7 @@
 
 import os
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -15,7 +15,7 @@ MAX_BYTES, MAX_LINES, TOOL_TIMEOUT_S = 64 << 10, 400, 3.0
 
 
 @contextmanager
-def _opened(path: str) -> Iterator[tuple[int, int]]:
+def _opened(path: str) -> Generator[tuple[int, int]]:
     """Yield a log's descriptor and size. A link must not show more than its owner could read."""
     handle = os.open(path, os.O_PATH)
     try:

@@ -54,8 +54,8 @@ class Machine:
         self.listener.listen()
         Path(self.upstream.path).chmod(0o666)
 
-    def walk(self):
-        route = Route("/", RouteKind.UPSTREAM, (self.upstream,), ("app",))
+    def walk(self, files=""):
+        route = Route("/", RouteKind.UPSTREAM, (self.upstream,), ("app",), files)
         site = Site(
             "a.test", "proxy", ("a.test",), Address(*self.proxy.server_address), routes=(route,)
         )
@@ -114,6 +114,12 @@ def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(
     assert machine.walk().state is Availability.UNKNOWN
 
 
+def test_a_static_site_without_a_front_page_does_not_need_its_scripts(machine):
+    machine.status = 404
+    machine.listener.close()
+    assert machine.walk(files=str(machine.directory)).state is Availability.UNKNOWN
+
+
 def test_a_test_confirms_or_rules_out_what_an_error_mentions(machine):
     key = machine.directory / "key"
     machine.error = f"FrobnicatorError: Permission denied: '{key}'"
@@ -122,8 +128,11 @@ def test_a_test_confirms_or_rules_out_what_an_error_mentions(machine):
     cause = machine.walk().cause
     assert (cause.is_confirmed, cause.object.name) == (True, str(key))
     assert cause.next_command == f"namei -l {key}"
-    key.chmod(0o666)
-    assert not machine.walk().cause.is_confirmed
+    for mode in (0o666, 0o644):
+        key.chmod(mode)
+        assert not machine.walk().cause.is_confirmed
+    machine.error = f"Error: cannot write {key}: Permission denied"
+    assert machine.walk().cause.is_confirmed
     key.unlink()
     machine.error = f"FrobnicatorError: No such file or directory: '{key}'"
     assert machine.walk().cause.summary == f"app needs {key}, which does not exist."
