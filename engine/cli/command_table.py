@@ -698,6 +698,12 @@ COMMANDS = (
         ),
     ),
     Command(
+        "lab faults",
+        "break a reference fleet in generated ways, and score whether `inspect` finds each cause",
+        "lab.cli.faults",
+        ("lab faults apps", "lab faults messy --seed 7 --count 25 --json faults.json"),
+    ),
+    Command(
         "lab replay",
         "run the agents on recorded incidents, and score their causes, plans and notifications",
         "lab.cli.replay",

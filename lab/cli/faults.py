@@ -1,0 +1,183 @@
+"""``lab faults``: break a reference fleet in generated ways, and score ``inspect`` on each fault."""
+
+import argparse
+import compileall
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Generator
+from contextlib import closing
+from pathlib import Path
+
+import msgspec
+import platformdirs
+
+from engine.cli import CommandError
+from engine.core.io.files import replace_file
+from engine.core.process.parent_watch import die_with_parent_hook
+from lab.cli.scorecard import CACHE_VARIABLE
+from lab.faults.scoring import (
+    Attempt,
+    Baseline,
+    Inspection,
+    Score,
+    describe,
+    false_alarms,
+    score_fault,
+    totals,
+)
+from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
+from lab.scorecard.installed_product import ON_HOST
+
+FLEETS = ("apps", "go", "messy", "node", "vps")
+"""The reference fleets that have one server with systemd."""
+MAX_STARTS = 5
+"""A fleet that does not recover from a fault is started afresh, up to this many starts in all."""
+
+_MESSAGES: msgspec.json.Decoder[Baseline | Attempt] = msgspec.json.Decoder(Baseline | Attempt)
+
+
+class ScoredFault(msgspec.Struct, frozen=True):
+    """A fault that failed visits, with the output of ``inspect`` and its score."""
+
+    score: Score
+    attempt: Attempt
+
+
+class Results(msgspec.Struct):
+    """The content of the results file."""
+
+    fleet: str
+    seed: int
+    totals: dict[str, float] = {}
+    false_alarms: list[str] = []
+    healthy: Inspection | None = None
+    faults: list[ScoredFault] = []
+    without_effect: list[str] = []
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the command's arguments."""
+    add = parser.add_argument
+    add("fleet", choices=FLEETS, metavar="FLEET", help=f"break this fleet: {', '.join(FLEETS)}")
+    add("--seed", type=int, default=1, metavar="N", help="choose faults by this seed (default: 1)")
+    add(
+        "--count",
+        type=int,
+        default=10,
+        metavar="K",
+        help="score this many faults that fail visits (default: 10)",
+    )
+    add(
+        "--json",
+        type=Path,
+        metavar="FILE",
+        help="write the results to this file (default: faults.json in the run's directory)",
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """Score ``inspect`` on generated faults. Return 0 if it passes, 1 if not, 3 if faults are missing.
+
+    Raises:
+        CommandError: an argument is wrong, the user is not root, or the fleet cannot be built.
+    """
+    if args.count < 1:
+        raise CommandError(f"--count is {args.count}. Use 1 or more.", exit_code=2)
+    if args.json and not args.json.parent.is_dir():
+        raise CommandError(
+            f"--json: {args.json.parent} is not a directory. Create it first.", exit_code=2
+        )
+    if os.geteuid() != 0:
+        raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
+    fleet = load_fleet(args.fleet)
+    directory = _prepare(fleet)
+    path, results = args.json or directory / "faults.json", Results(fleet.name, args.seed)
+    for start in range(MAX_STARTS):
+        tried = [*results.without_effect, *(it.attempt.fault.label for it in results.faults)]
+        arguments = [str(args.seed), str(args.count - len(results.faults)), *tried]
+        with closing(_play(fleet, directory / f"start-{start + 1}", arguments)) as messages:
+            for message in messages:
+                _record(results, message, fleet)
+                replace_file(
+                    path, msgspec.json.format(msgspec.json.encode(results)).decode() + "\n"
+                )
+        is_stuck = len(results.without_effect) + len(results.faults) == len(tried)
+        if is_stuck or len(results.faults) >= args.count:
+            break
+    for it in results.faults:
+        print(f"{it.attempt.fault.label}: {describe(it.score)}")
+    for name, value in results.totals.items():
+        print(f"{name.replace('_', ' ')}: {value}")
+    print(f"critical findings on the healthy fleet: {len(results.false_alarms)}\nresults: {path}")
+    scores = [it.score for it in results.faults]
+    if results.false_alarms or any(it.wrong_causes or it.is_reported_fine for it in scores):
+        return 1
+    is_inspected = all(
+        it.attempt.inspection and it.attempt.inspection.output for it in results.faults
+    )
+    return 0 if len(scores) >= args.count and is_inspected else 3
+
+
+def _record(results: Results, message: Baseline | Attempt, fleet: Fleet) -> None:
+    if isinstance(message, Baseline):
+        results.healthy = results.healthy or message.inspection
+        results.false_alarms = false_alarms(results.healthy, fleet.known_problems)
+    elif message.inspection and results.healthy:
+        score = score_fault(message, message.inspection, results.healthy)
+        results.faults.append(ScoredFault(score, message))
+        results.totals = totals([it.score for it in results.faults])
+        _progress(f"[{len(results.faults)}] {message.fault.label}: {describe(score)}")
+    else:
+        results.without_effect.append(message.fault.label)
+        _progress(f"{message.fault.label}: no lasting effect on visits")
+
+
+def _prepare(fleet: Fleet) -> Path:
+    """Build the fleet unless it is built, and return a new directory for this run."""
+    default_cache = platformdirs.user_cache_path("incident-commander") / "fleets"
+    runs = Path(os.environ.get(CACHE_VARIABLE) or default_cache).resolve() / fleet.name / "runs"
+    runs.mkdir(parents=True, exist_ok=True)
+    directory = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
+    _progress(f"preparing {fleet.name} (logs in {directory})")
+    with (directory / "setup.log").open("wb") as log:
+        setup = ("bash", str(fleet.directory / "setup.sh"))
+        if subprocess.run(setup, stdout=log, stderr=log, check=False).returncode:
+            raise CommandError(f"The build of {fleet.name} failed. See {log.name}.", exit_code=3)
+    # The checkout is read-only in a fleet, where each `inspect` would compile its imports again.
+    compileall.compile_dir(CHECKOUT / "engine", quiet=2)
+    return directory
+
+
+def _play(fleet: Fleet, out: Path, arguments: list[str]) -> Generator[Baseline | Attempt]:
+    """Start a fresh fleet, run the player on its server, and yield the player's results."""
+    python = Path(sys.prefix).resolve() / "bin" / Path(sys.executable).name
+    prefixes = {str(Path(it).resolve()) for it in (sys.prefix, sys.base_prefix)}
+    visible = ":".join(sorted(prefixes - {"/usr", "/usr/local"}))
+    on_server = (*ON_HOST, fleet.install.engine) if fleet.install else ()
+    player = ("env", "-C", str(CHECKOUT), str(python), "-m", "lab.faults.player", fleet.name)
+    with subprocess.Popen(
+        ("bash", str(fleet.directory / "run.sh"), *on_server, *player, *arguments),
+        env={**os.environ, "OUT": str(out), "VISIBLE": visible},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        start_new_session=True,
+        preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
+    ) as process:
+        assert process.stdout is not None
+        try:
+            for line in process.stdout:
+                try:
+                    yield _MESSAGES.decode(line)
+                except msgspec.DecodeError:
+                    _progress(line.decode(errors="replace").strip())
+        finally:
+            process.terminate()  # run.sh then removes the fleet.
+            process.wait()
+
+
+def _progress(text: str) -> None:
+    print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)

@@ -1,0 +1,1 @@
+"""The seeded fault generator for the reference fleets, and its scoring of ``inspect``."""

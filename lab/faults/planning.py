@@ -1,0 +1,112 @@
+"""The seeded choice of faults from what a fleet uses. No I/O."""
+
+import random
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Literal
+
+import msgspec
+
+from lab.faults.usage import Usage, listener_of, port_of
+
+Action = Literal["remove", "corrupt", "forbid", "block", "hang", "move", "occupy"]
+
+SYSTEM_FILES = re.compile(
+    r"/(proc|sys|dev|tmp|run|var/tmp)/"
+    r"|/usr/(s?bin|lib/(x86_64-linux-gnu|aarch64-linux-gnu|locale|systemd|python3\.\d+))/"
+    r"|/usr/share/(locale|zoneinfo)/"
+    r"|/etc/(passwd|group|shadow|nsswitch\.conf|ld\.so\.cache|pam\.d/|security/|systemd/)"
+)
+"""Temporary files, and files without which the generator or ``inspect`` itself could not run."""
+
+
+class Fault(msgspec.Struct, frozen=True, order=True):
+    """One way to break one file or address. The target is the ground truth."""
+
+    action: Action
+    kind: Literal["path", "address"]
+    target: str
+    unit: str
+    """The unit that opens the file or listens at the address. Empty for another host's address."""
+    aliases: tuple[str, ...] = ()
+    """Other names of the target, such as a symbolic link."""
+    needs_restart: bool = False
+    """Whether the unit opens the file only when it starts."""
+
+    @property
+    def label(self) -> str:
+        """The fault's name, which is unique within a fleet."""
+        return f"{self.action} {self.target}"
+
+
+def plan_faults(usage: Usage, seed: int) -> list[Fault]:
+    """Return every possible fault once, in an order that depends only on the arguments.
+
+    Each draw picks an action, then a unit, then a top-level directory, then a target. Without these
+    steps, the thousands of source files of one application would crowd out everything else.
+    """
+    rng = random.Random(seed)
+    remaining = sorted({*_file_faults(usage), *_address_faults(usage)})
+    groups: dict[tuple[str, str, str], list[Fault]] = defaultdict(list)
+    for fault in remaining:
+        area = fault.target.split("/")[1] if fault.kind == "path" else ""
+        groups[fault.action, fault.unit, area].append(fault)
+    plan: dict[str, Fault] = {}
+    while groups:
+        keys = list(groups)
+        for level in range(3):
+            choice = rng.choice(sorted({key[level] for key in keys}))
+            keys = [key for key in keys if key[level] == choice]
+        group = groups[keys[0]]
+        fault = group.pop(rng.randrange(len(group)))
+        plan.setdefault(fault.label, fault)
+        if not group:
+            del groups[keys[0]]
+    return list(plan.values())
+
+
+def _file_faults(usage: Usage) -> Iterator[Fault]:
+    uses = [it for it in usage.at_start | usage.during_visits if not SYSTEM_FILES.match(it.path)]
+    written = {it.path for it in uses if it.is_written}
+    visited = {(it.unit, it.path) for it in usage.during_visits}
+    names: dict[str, set[str]] = defaultdict(set)
+    for use in uses:
+        names[use.path].add(use.opened_as)
+    for use in uses:
+        # An earlier copy of a file that a service writes would not match the service's other files.
+        actions: tuple[Action, ...] = (
+            ("forbid",) if use.path in written else ("remove", "corrupt", "forbid")
+        )
+        aliases = tuple(sorted(names[use.path] - {use.path}))
+        for action in actions:
+            needs_restart = (use.unit, use.path) not in visited
+            yield Fault(action, "path", use.path, use.unit, aliases, needs_restart)
+
+
+def _address_faults(usage: Usage) -> Iterator[Fault]:
+    for address in {it.address for it in usage.connections}:
+        unit = listener_of(address, usage.listeners)
+        actions: tuple[Action, ...]
+        if port_of(address):
+            actions = ("block", "hang", "move", "occupy") if unit else ("block",)
+        else:
+            actions = ("forbid", "hang", "move") if unit else ()
+        for action in actions:
+            yield Fault(action, "address", address, unit)
+
+
+def corrupted(content: bytes) -> bytes:
+    """Return the first half of a file and then a line of garbage, as after an interrupted write."""
+    return content[: len(content) // 2] + b"\n}]) \x01\xfe =%\n"
+
+
+def with_port_moved(content: bytes, port: int, new_port: int) -> bytes:
+    """Return a configuration file in which ``new_port`` replaces ``port``, except in comments."""
+    number = re.compile(rb"(?<![\w.])%d(?![\w.])" % port)
+    return b"".join(
+        line
+        if line.lstrip().startswith((b"#", b";", b"//"))
+        else number.sub(b"%d" % new_port, line)
+        for line in content.splitlines(keepends=True)
+    )

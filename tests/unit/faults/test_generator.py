@@ -1,0 +1,83 @@
+"""The fault generator learns from traces, plans by its seed, and runs only inside a fleet."""
+
+from pathlib import Path
+
+import pytest
+
+from lab.faults.planning import plan_faults, with_port_moved
+from lab.faults.server import NotInFleet, require_fleet
+from lab.faults.usage import Connection, FileUse, Usage, parse_listeners, parse_trace
+
+TRACE = """\
+openat(AT_FDCWD</>, "/etc/enabled/shop", O_RDONLY|O_CLOEXEC) = 5</etc/available/shop>
+openat(AT_FDCWD</srv>, "shop.db", O_RDWR|O_CREAT, 0644) = 6</srv/shop.db>
+openat(AT_FDCWD</>, "/etc/missing", O_RDONLY) = -1 ENOENT (No such file or directory)
+openat(AT_FDCWD</>, "/etc", O_RDONLY|O_DIRECTORY) = 7</etc>
+connect(8<TCP:[1]>, {sa_family=AF_INET, sin_port=htons(5432), sin_addr=inet_addr("127.0.0.1")}, 16) = -1 EINPROGRESS (Operation now in progress)
+connect(9<UDP:[2]>, {sa_family=AF_INET, sin_port=htons(53), sin_addr=inet_addr("127.0.0.1")}, 16) = 0
+connect(9<UNIX-STREAM:[3]>, {sa_family=AF_UNIX, sun_path="/run/php.sock"}, 110) = 0
+"""
+FILES = frozenset(
+    {
+        FileUse("shop", "/etc/available/shop", "/etc/enabled/shop", is_written=False),
+        FileUse("shop", "/srv/shop.db", "/srv/shop.db", is_written=True),
+    }
+)
+CONNECTIONS = frozenset({Connection("shop", "127.0.0.1:5432"), Connection("shop", "/run/php.sock")})
+USAGE = Usage(FILES, frozenset(), CONNECTIONS, {"*:5432": "db", "/run/php.sock": "php"})
+
+
+def test_a_trace_yields_successful_opens_and_stream_connections() -> None:
+    assert parse_trace("shop", TRACE.splitlines()) == (set(FILES), set(CONNECTIONS))
+
+
+def test_listeners_are_read_with_their_process() -> None:
+    line = 'tcp LISTEN 0 511 127.0.0.1:1880 0.0.0.0:* users:(("node red",pid=140,fd=18))'
+    assert parse_listeners(line) == {"127.0.0.1:1880": 140}
+
+
+def test_the_seed_decides_only_the_order() -> None:
+    assert plan_faults(USAGE, 1) == plan_faults(USAGE, 1) != plan_faults(USAGE, 2)
+    assert sorted(plan_faults(USAGE, 1)) == sorted(plan_faults(USAGE, 2))
+
+
+def test_a_written_file_is_only_forbidden() -> None:
+    assert [it.action for it in plan_faults(USAGE, 1) if it.target == "/srv/shop.db"] == ["forbid"]
+
+
+def test_an_address_of_another_host_is_only_blocked_and_system_files_are_spared() -> None:
+    files = frozenset({FileUse("shop", "/etc/passwd", "/etc/passwd", is_written=False)})
+    usage = Usage(files, files, frozenset({Connection("shop", "192.0.2.1:80")}), {"*:80": "web"})
+    assert [it.label for it in plan_faults(usage, 1)] == ["block 192.0.2.1:80"]
+
+
+def test_a_port_moves_only_where_it_is_set() -> None:
+    assert with_port_moved(b"# 80\nListen 80\n8080\n", 80, 81) == b"# 80\nListen 81\n8080\n"
+
+
+def fake_proc(directory: Path, environ: str, root: str, network: str) -> Path:
+    for process in ("1", "self"):
+        (directory / process / "ns").mkdir(parents=True)
+        for name in ("mnt", "net", "pid"):
+            target = network if (process, name) == ("self", "net") else "fleet"
+            (directory / process / "ns" / name).symlink_to(target)
+    (directory / "1/environ").write_text(f"{environ}\0")
+    (directory / "self/mounts").write_text(f"server / {root} rw 0 0\n")
+    return directory
+
+
+def test_the_server_of_a_fleet_is_accepted(tmp_path: Path) -> None:
+    require_fleet(fake_proc(tmp_path, "container=reference-fleet", "overlay", "fleet"))
+
+
+@pytest.mark.parametrize(
+    ("environ", "root", "network"),
+    [
+        ("container=docker", "overlay", "fleet"),
+        ("container=reference-fleet", "ext4", "fleet"),
+        ("container=reference-fleet", "overlay", "machine"),
+    ],
+)
+def test_any_other_place_is_refused(tmp_path: Path, environ: str, root: str, network: str) -> None:
+    with pytest.raises(NotInFleet):
+        require_fleet(fake_proc(tmp_path, environ, root, network))

@@ -1,0 +1,59 @@
+"""The scores of ``inspect`` on generated faults."""
+
+import pytest
+
+from lab.faults.planning import Fault
+from lab.faults.scoring import Attempt, Inspection, false_alarms, names_target, score_fault
+
+FILE = Fault("remove", "path", "/etc/shop/app.conf", "shop.service")
+PORT = Fault("block", "address", "127.0.0.1:5432", "postgresql@15-main.service")
+HEALTHY = Inspection(0, 1.0, {"findings": []})
+
+
+def with_cause(summary: str, *, is_confirmed: bool = True) -> Inspection:
+    cause = {"is_confirmed": is_confirmed, "object": None, "summary": summary}
+    return Inspection(2, 1.0, {"walks": [{"target": "shop.test", "cause": cause}]})
+
+
+@pytest.mark.parametrize(
+    ("fault", "text", "is_named"),
+    [
+        (FILE, "Cannot read /etc/shop/app.conf.", True),
+        (FILE, "/etc/shop/app.conf:12: syntax error", True),
+        (FILE, "/etc/shop is empty", False),
+        (FILE, "/etc/shop/app.conf.bak", False),
+        (PORT, "localhost:5432 refuses", True),
+        (PORT, "A rule drops port 5432.", True),
+        (PORT, "127.0.0.1:54321", False),
+        (PORT, "192.0.2.1:5432", False),
+    ],
+)
+def test_only_the_exact_object_is_named(fault: Fault, text: str, *, is_named: bool) -> None:
+    assert names_target(text, fault) is is_named
+
+
+def test_blaming_a_service_is_wrong_only_while_the_service_runs() -> None:
+    blame = with_cause("postgresql-15-main crashed")
+    assert score_fault(Attempt(PORT), blame, HEALTHY).wrong_causes
+    assert not score_fault(Attempt(PORT, down_units=(PORT.unit,)), blame, HEALTHY).wrong_causes
+
+
+def test_an_unconfirmed_cause_is_never_wrong() -> None:
+    guess = with_cause("the disk", is_confirmed=False)
+    assert not score_fault(Attempt(FILE), guess, HEALTHY).wrong_causes
+
+
+def test_a_cause_that_the_healthy_fleet_has_is_not_scored() -> None:
+    old = with_cause("oldshop is stopped")
+    assert not score_fault(Attempt(FILE), old, old).wrong_causes
+
+
+def test_a_warning_without_walks_can_name_the_object_and_still_report_fine() -> None:
+    warning = Inspection(1, 1.0, {"findings": [{"summary": f"{FILE.target} is missing"}]})
+    score = score_fault(Attempt(FILE), warning, HEALTHY)
+    assert (score.is_object_named, score.is_reported_fine) == (True, True)
+
+
+def test_known_problems_are_no_false_alarms() -> None:
+    findings = [{"severity": "critical", "summary": it} for it in ("oldshop is down", "disk full")]
+    assert false_alarms(Inspection(2, 1.0, {"findings": findings}), ["oldshop"]) == ["disk full"]
