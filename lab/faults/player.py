@@ -57,11 +57,13 @@ class Player:
         plan = [it for it in plan_faults(usage, seed) if it.label not in tried]
         _write(f"learned {len(plan)} possible faults in {', '.join(self._units)}")
         for fault in plan[: count * MAX_ATTEMPTS_PER_FAULT]:
-            attempt = self._attempt(fault, usage)
-            _emit(attempt)
-            if self._failures(RECOVERY_S) or self._server.stopped(self._units):
-                self._server.restart(*(self._server.stopped(self._units) or self._units))
-                self._require_healthy(f"after undoing `{fault.label}`")
+            # The failed requests of one fault would make `inspect` report the next as critical.
+            with self._server.discarding_logs():
+                attempt = self._attempt(fault, usage)
+                _emit(attempt)
+                if self._failures(RECOVERY_S) or self._server.stopped(self._units):
+                    self._server.restart(*(self._server.stopped(self._units) or self._units))
+                    self._require_healthy(f"after undoing `{fault.label}`")
             count -= attempt.inspection is not None
             if not count:
                 return

@@ -27,6 +27,7 @@ MAX_FILE_BYTES = 8 << 20
 """A broken file's content is kept in memory until the fault is undone."""
 PORT_SHIFT = 10_000
 FLEET_MARK = b"container=reference-fleet"
+OWN_MOUNTS = ("/run", "/var/lib/postgresql", "/var/lib/mysql")
 INFRASTRUCTURE = ("systemd-", "dbus", "init.scope")
 
 
@@ -124,6 +125,16 @@ class Server:
                     opened, peers = parse_trace(unit, trace.read_text("latin-1").splitlines())
                     files.update(it for it in opened if _is_fleet_file(Path(it.path)))
                     connections.update(Connection(unit, _resolved(it.address)) for it in peers)
+
+    @contextmanager
+    def discarding_logs(self) -> Generator[None]:
+        """Remove the lines that log files gain within this context. The journal keeps its entries."""
+        logs = [it for it in Path("/var/log").rglob("*log") if _is_fleet_file(it)]
+        sizes = {it: it.stat().st_size for it in logs}
+        yield
+        for log, size in sizes.items():
+            if log.is_file() and log.stat().st_size > size:
+                os.truncate(log, size)
 
     def aliases(self, address: str) -> tuple[str, ...]:
         """Return the other spellings of an address, from ``/var/run`` and ``/etc/hosts``."""
@@ -225,8 +236,8 @@ def _is_fleet_file(path: Path) -> bool:
     mounts = {row[1]: row[2] for row in rows}
     real = path.resolve()
     mount = next(str(it) for it in (real, *real.parents) if str(it) in mounts)
-    shared = [os.environ.get("OUT", ""), str(Path(__file__).resolve().parents[2])]
-    return mount == "/" or (mounts[mount] == "tmpfs" and mount not in shared)
+    # A directory of the machine can be a tmpfs too, but a fleet has its own only in these places.
+    return mount == "/" or (mounts[mount] == "tmpfs" and mount in OWN_MOUNTS)
 
 
 def _content(path: Path) -> bytes:
