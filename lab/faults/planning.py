@@ -17,8 +17,9 @@ SYSTEM_FILES = re.compile(
     r"|/usr/(s?bin|lib/(x86_64-linux-gnu|aarch64-linux-gnu|locale|systemd|python3\.\d+))/"
     r"|/usr/share/(locale|zoneinfo)/"
     r"|/etc/(passwd|group|shadow|nsswitch\.conf|ld\.so\.cache|pam\.d/|security/|systemd/)"
+    r"|/etc/(hosts$|ssl/certs/ca-certificates\.crt)|/usr/local/share/ca-certificates/"
 )
-"""Temporary files, and files without which the generator or ``inspect`` itself could not run."""
+"""Temporary files, and files without which the generator, its visits or ``inspect`` could not run."""
 
 
 class Fault(msgspec.Struct, frozen=True, order=True):
