@@ -107,7 +107,11 @@ def score_fault(attempt: Attempt, inspection: Inspection, healthy: Inspection) -
         and not names_target(it.text, fault)
         and not any(_names_unit(it.text, unit) for unit in attempt.down_units)
     ]
-    is_fine = bool(inspection.output) and inspection.exit_code in FINE_EXIT_CODES
+    # A fleet with old problems never exits with 0 or 1, so only a new critical finding reports it.
+    is_unchanged = inspection.exit_code == healthy.exit_code and not any(
+        it.severity == "critical" for it in findings
+    )
+    is_fine = bool(inspection.output) and (inspection.exit_code in FINE_EXIT_CODES or is_unchanged)
     return Score(is_named, tuple(dict.fromkeys(wrong)), is_fine, inspection.duration_s)
 
 

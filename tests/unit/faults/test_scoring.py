@@ -57,3 +57,8 @@ def test_a_warning_without_walks_can_name_the_object_and_still_report_fine() -> 
 def test_known_problems_are_no_false_alarms() -> None:
     findings = [{"severity": "critical", "summary": it} for it in ("oldshop is down", "disk full")]
     assert false_alarms(Inspection(2, 1.0, {"findings": findings}), ["oldshop"]) == ["disk full"]
+
+
+def test_an_old_critical_finding_does_not_report_a_new_outage() -> None:
+    old = Inspection(2, 1.0, {"findings": [{"severity": "critical", "summary": "oldshop is down"}]})
+    assert score_fault(Attempt(FILE), old, old).is_reported_fine
