@@ -89,8 +89,8 @@ def _weight(line: str) -> int:
     if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
         return 0
     if _EXCEPTION.search(line) or _SEVERE.search(line):
-        return 4 if _error_number(line) else 3
-    return 1 if _MILD.match(line) else 2
+        return 5 if _error_number(line) else 4
+    return 1 if _MILD.match(line) else 3 if _error_number(line) else 2
 
 
 def _error_number(line: str) -> int:

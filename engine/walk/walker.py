@@ -118,7 +118,11 @@ class _Walker:
             cause = self._why_unreachable(site.proxy, failing[0])
             return cause if self.is_unreachable else _suspected(cause)
         if not (result.is_failure or result.is_missing):
-            return None  # A password prompt or a rate limit shows no fault.
+            # A password prompt or a rate limit shows no fault, and does not need the backend.
+            behind = (
+                it for at in upstreams if len(upstreams) == 1 for it in self._listening_at(at)
+            )
+            return next(filter(None, map(self._why_not_answering, behind)), None)
         backends = [it.name for at in upstreams for it in self._listening_at(at)]
         backends += (
             it for it in (*page.callees, *site.callees) if it in self._services and upstreams

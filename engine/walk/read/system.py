@@ -33,6 +33,7 @@ from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
+from engine.walk.errors import decisive_error
 from engine.walk.model import Cause, PathTest, Response, WalkedService
 from engine.walk.read import logs, paths
 from engine.walk.read.firewall import blocking_rule
@@ -113,7 +114,8 @@ class LocalSystem:
         unit = self._services[service].unit
         if unit and not found:
             found = [text for _, text in logs.journal_lines([f"--unit={unit}"])][-50:]
-        recent = (it for it in self._services[service].log_files if not (found and run))
+        # A file may still hold the errors of earlier starts.
+        recent = () if run and decisive_error(found) else self._services[service].log_files
         return [*found, *(it for path in recent for it in logs.file_lines(path))]
 
     def definition(self, service: str) -> str:

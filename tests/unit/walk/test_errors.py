@@ -33,6 +33,11 @@ def test_the_innermost_exception_is_decisive():
     assert decisive_error(JAVA.splitlines()).paths == ("/var/lib/shop/carts",)
 
 
+def test_an_error_of_the_operating_system_precedes_a_complaint():
+    lines = ["Could not determine the server's name", "Address already in use: could not bind"]
+    assert decisive_error(lines).number == errno.EADDRINUSE
+
+
 def test_a_visitors_request_is_no_mention():
     error = decisive_error([NGINX])
     assert (error.number, error.paths, error.addresses) == (

@@ -155,7 +155,9 @@ def test_a_log_cannot_cause_a_connection_to_an_unknown_address(machine, is_used)
                 server.accept()
 
 
-def test_a_suspended_process_is_the_cause(machine):
+@pytest.mark.parametrize("status", [504, 401])
+def test_a_suspended_process_is_the_cause(machine, status):
+    machine.status = status
     os.kill(machine.pid, signal.SIGSTOP)
     os.waitid(os.P_PID, machine.pid, os.WSTOPPED)
     assert machine.walk().cause.next_command == f"kill -CONT {machine.pid}"
