@@ -130,9 +130,13 @@ async def inspect_machine(
 async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[CollectorStatus]]:
     """Return the walks that end in time, and a status if one hangs or raises an exception."""
     done: list[Walk] = []
+
+    def following() -> Walk | None:
+        return next(walks, None)
+
     try:
         async with asyncio.timeout(WALKS_TIMEOUT_S):
-            while (walk := await run_in_daemon_thread(next, walks, None)) is not None:
+            while (walk := await run_in_daemon_thread(following)) is not None:
                 done.append(walk)
     except Malformed:
         raise
