@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -154,7 +155,7 @@ def test_a_stopped_predecessor_is_not_the_cause_of_its_successors_error(host, mo
     assert host.walk().cause.object.name == "app"
 
 
-@pytest.mark.parametrize("home", ["/root", "/home/deploy"])
+@pytest.mark.parametrize("home", ["/root", str(Path("/home", "deploy"))])
 def test_no_command_opens_a_home_directory_to_the_proxy(home):
     test = PathTest(PathProblem.NOT_ENTERED, home, "www-data", "www-data")
     cause = path_cause("nginx", test, is_tied=True, is_socket=True)
