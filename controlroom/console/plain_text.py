@@ -233,6 +233,7 @@ def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:
         ("impact", brief.impact),
         ("cause", brief.cause),
         *(("evidence", it) for it in brief.evidence),
+        *(("path", it) for it in brief.request_path),
     ]
     fix = [
         *(

@@ -85,6 +85,14 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
         return next((it for it in self.services if it.name == name), None)
 
 
+class RequestChain(msgspec.Struct, frozen=True):
+    """The printed result of a walk, which is added to the findings about its site or service."""
+
+    site: str
+    services: tuple[str, ...]
+    lines: tuple[str, ...]
+
+
 class CollectorResult(msgspec.Struct, frozen=True):
     """The output of one run of a collector."""
 
@@ -100,6 +108,8 @@ class CollectorResult(msgspec.Struct, frozen=True):
     system_map: SystemMap | None = None
     sites: tuple[SiteHealth, ...] = ()
     externals: tuple[ExternalHealth, ...] = ()
+    chains: tuple[RequestChain, ...] = ()
+    walked_ms: int | None = None
 
 
 class Collector(ABC):
@@ -123,6 +133,9 @@ class Collector(ABC):
     """A run that takes longer is reported as unavailable until it returns."""
     runs_first: bool = False
     """Whether the other collectors wait for this one's first result."""
+
+    def prepare(self) -> None:  # noqa: B027 - Most collectors need only their context.
+        """Take what the next run needs from the event loop, in which the runner calls this method."""
 
     @abstractmethod
     def collect(self, context: CheckContext) -> CollectorResult:

@@ -67,6 +67,8 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
 
     A finding does not confirm a cause while one of these checks has a related, recent finding.
     """
+    is_reproduced: bool = False
+    """Whether a test has reproduced the failure, so that it is no side effect of another finding."""
 
 
 class CheckedObject(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -134,6 +136,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     site: str = ""
     outage_of: str = ""
     """If another site of the same service is down for another reason, the first site of this outage."""
+    chain: tuple[str, ...] = ()
+    """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:
@@ -221,6 +225,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The map of this machine, once it has been read."""
     sites: tuple[SiteHealth, ...] = ()
     externals: tuple[ExternalHealth, ...] = ()
+    walked_ms: int | None = None
+    """When the last finished walk began. None if this machine runs no walks."""
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

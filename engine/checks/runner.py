@@ -10,6 +10,7 @@ from engine.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     Collector,
+    CollectorResult,
     ServiceFiles,
     ServiceTarget,
 )
@@ -193,7 +194,12 @@ class CheckScheduler:
             event_marker=hash((self._probe_requests, self.changes())),
         )
         self._running.add(collector.name)
-        run = asyncio.ensure_future(run_in_daemon_thread(collector.collect, context))
+
+        async def prepare_and_collect() -> CollectorResult:
+            collector.prepare()
+            return await run_in_daemon_thread(collector.collect, context)
+
+        run = asyncio.ensure_future(prepare_and_collect())
         try:
             if not (await asyncio.wait([run], timeout=collector.timeout_s))[0]:
                 reason = f"no result within {collector.timeout_s:g} s"
@@ -220,7 +226,10 @@ class CheckScheduler:
         critical = (it for it in report.findings if it.severity is FindingSeverity.CRITICAL)
         if any(report.at_ms - it.since_ms < DEEP_FINDING_MS for it in critical):
             self.deepen()
-        state = {(it.identity, it.severity) for it in report.findings if it.severity}
+        state = (
+            {(it.identity, it.severity) for it in report.findings if it.severity},
+            report.walked_ms,
+        )
         if state != self._state:
             self._state = state
             self.on_change()

@@ -1,11 +1,12 @@
 """Assembly of the collectors' results into one report, with the onset of each finding. No I/O."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 
 from msgspec.structs import replace
 
-from engine.checks.collector import Collector, CollectorResult
+from engine.checks.collector import Collector, CollectorResult, RequestChain
 from engine.checks.model import (
     MAX_FINDINGS,
     MAX_ROUTES,
@@ -14,6 +15,7 @@ from engine.checks.model import (
     CheckFinding,
     CheckReport,
     CollectorStatus,
+    FindingSeverity,
     HostUsage,
     RequestTotals,
     RouteReading,
@@ -47,6 +49,8 @@ class _CollectorState:
     sockets: tuple[ServiceSockets, ...] = ()
     sites: tuple[SiteHealth, ...] = ()
     externals: tuple[ExternalHealth, ...] = ()
+    chains: tuple[RequestChain, ...] = ()
+    walked_ms: int | None = None
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -87,6 +91,8 @@ class ReportBuilder:
         state.findings = {it.identity: it for it in dated}
         self.system_map = result.system_map or self.system_map
         state.sites, state.externals = result.sites, result.externals
+        state.chains = tuple(replace(it, lines=self._chain(it.lines)) for it in result.chains)
+        state.walked_ms = result.walked_ms
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
@@ -116,8 +122,9 @@ class ReportBuilder:
     def report(self, now_ms: int) -> CheckReport:
         """Return the current findings, worst and oldest first, and the status of each collector."""
         working = [it for it in self._states.values() if not it.status.error]
+        chains = [chain for it in working for chain in it.chains]
         findings = sorted(
-            (finding for it in working for finding in it.findings.values()),
+            (_with_chain(finding, chains) for it in working for finding in it.findings.values()),
             key=lambda it: (-it.severity, it.since_ms),
         )
         return CheckReport(
@@ -135,11 +142,18 @@ class ReportBuilder:
             system_map=self.system_map,
             sites=tuple(site for it in working for site in it.sites),
             externals=tuple(external for it in working for external in it.externals),
+            walked_ms=next((it.walked_ms for it in working if it.walked_ms is not None), None),
         )
 
     def _text(self, text: str) -> str:
         """Return ``text`` as one redacted line of limited length."""
         return " ".join(self._redact(text[: 4 * MAX_TEXT_CHARS]).split())[:MAX_TEXT_CHARS]
+
+    def _chain(self, lines: Sequence[str]) -> tuple[str, ...]:
+        """Limit a chain, whose last lines matter most. A line that was cut must not be a command."""
+        kept = lines if len(lines) <= MAX_DETAILS else (lines[0], *lines[1 - MAX_DETAILS :])
+        is_whole = (len(it) <= MAX_TEXT_CHARS or not it.startswith("Next: ") for it in kept)
+        return tuple(map(self._text, compress(kept, is_whole)))
 
     def _cleaned(self, finding: CheckFinding) -> CheckFinding:
         """Limit and redact the texts of ``finding``.
@@ -160,6 +174,7 @@ class ReportBuilder:
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
             details=tuple(map(self._text, finding.details[:MAX_DETAILS])),
+            chain=self._chain(finding.chain),
             cleanups=tuple(
                 replace(it, lines=tuple(map(self._text, it.lines))) for it in finding.cleanups
             ),
@@ -168,6 +183,16 @@ class ReportBuilder:
                 finding.certificate_fix, description=self._text(finding.certificate_fix.description)
             ),
         )
+
+
+def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:
+    """Add the walk of a critical finding's site or, if it names none, of its service."""
+    if finding.chain or finding.severity is not FindingSeverity.CRITICAL:
+        return finding
+    for it in chains:
+        if it.site == finding.site if finding.site else finding.service in it.services:
+            return replace(finding, chain=it.lines)
+    return finding
 
 
 def _combined(parts: Iterable[HostUsage]) -> HostUsage:

@@ -46,6 +46,7 @@ from engine.diagnosis.timing import (
     RECENT_ERRORS_MS,
     RECENT_WORK_MS,
     REPORT_DELAY_MS,
+    WALK_LEAD_MS,
 )
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import (
@@ -143,7 +144,17 @@ def collect_evidence(
         and confirmed.finding not in active_findings(machine),
         is_undiagnosed=incident.status is IncidentStatus.OPEN,
         open_for_ms=open_for_ms,
+        unwalked=_unwalked(window, relevant, now_ms - open_for_ms - WALK_LEAD_MS, now_ms),
     )
+
+
+def _unwalked(
+    window: SlidingWindow, services: Iterable[ServiceName], since_ms: int, now_ms: int
+) -> frozenset[ServiceName]:
+    nodes = window.checks.awaiting_walk(since_ms, now_ms)
+    specs = (window.manifest.spec(it) for it in services if nodes)
+    states = (window.status(ServiceName(it.name)) for it in specs if it and it.place in nodes)
+    return frozenset(it.name for it in states if it and it.alive and not it.halted)
 
 
 def collect_ranking(

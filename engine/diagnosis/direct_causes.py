@@ -7,6 +7,7 @@ if it began at about the same time.
 from collections.abc import Collection
 from typing import NamedTuple
 
+from engine.checks.model import Check
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import FaultKind, ServiceName
 from engine.diagnosis.timing import (
@@ -74,12 +75,12 @@ def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:
 
 def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest) -> bool:
     """Check whether the problem in one finding (``cause``) can have led to that in another (``effect``)."""
-    if effect.check.id == cause.check.id:
+    if effect.check.id == cause.check.id or effect.check.is_reproduced:
         return False
     is_overload = cause.check.id == OVERLOADED_HOST
     is_plausible = cause.check.id in effect.check.follows or (
         effect.check.fault in EFFECT_KINDS
-        and (cause.is_critical if is_overload else cause.check.fault not in EFFECT_KINDS)
+        and (cause.is_critical if is_overload else not is_common_effect(cause.check))
     )
     needed = possible_origins(effect, manifest)
     is_near = not needed.isdisjoint((cause.service, *cause.affected)) or (
@@ -99,7 +100,12 @@ def is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manife
 
 def may_be_effect(finding: TrackedFinding) -> bool:
     """Check whether the problem in ``finding`` can be a side effect of some other problem."""
-    return bool(finding.check.follows) or finding.check.fault in EFFECT_KINDS
+    return bool(finding.check.follows) or is_common_effect(finding.check)
+
+
+def is_common_effect(check: Check) -> bool:
+    """Check whether almost any other fault can lead to a finding of ``check``."""
+    return check.fault in EFFECT_KINDS and not check.is_reproduced
 
 
 def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[ServiceName]:

@@ -97,6 +97,8 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     is_undiagnosed: bool = False
     """Whether the incident is confirmed and its current attempt has no diagnosis."""
     open_for_ms: int = 0
+    unwalked: frozenset[ServiceName] = frozenset()
+    """The running services whose machine has yet to finish a walk for this incident."""
 
     def service(self, name: str) -> ServiceEvidence:
         """Return the state of a service. It shows no problem if the service is unknown."""

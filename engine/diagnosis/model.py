@@ -99,6 +99,7 @@ class WaitReason(StrEnum):
     PROBE = "probe"
     READINGS = "readings"
     STARTUP = "startup"
+    WALK = "walk"
 
 
 WAIT_TEXTS = {
@@ -112,6 +113,7 @@ WAIT_TEXTS = {
     WaitReason.PROBE: "this agent has not probed the affected services since the incident began",
     WaitReason.READINGS: "readings that may justify a safer fix are due",
     WaitReason.STARTUP: "the suspect is starting or is being deployed",
+    WaitReason.WALK: "the walk along the failing request has not ended",
 }
 _PAUSING = frozenset(
     {

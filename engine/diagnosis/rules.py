@@ -6,10 +6,12 @@ from typing import NamedTuple
 
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.ids import Reason
+from engine.checks.sites.catalogue import UNUSABLE_PATH
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
 from engine.diagnosis.direct_causes import (
     EFFECT_KINDS,
+    is_common_effect,
     is_same_problem,
     may_be_effect,
     may_follow,
@@ -62,7 +64,7 @@ def _is_cause(_subject: Candidate, other: Candidate, _evidence: Evidence) -> boo
 def _follows_process(subject: Candidate, process: Candidate, evidence: Evidence) -> bool:
     finding, state = _finding(subject), evidence.service(process.service)
     origins = possible_origins(finding, evidence.manifest)
-    if finding.check.fault not in EFFECT_KINDS:
+    if not is_common_effect(finding.check):
         # Files and threads also run out while a service waits for a dependency.
         needed = with_dependencies((finding.service,), evidence.manifest)
         origins = (
@@ -89,6 +91,7 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         return False
     return (
         finding.check.id in MEMORY_CHECKS
+        or finding.check.id == UNUSABLE_PATH.id
         or finding.check.fault is FaultKind.CRASH
         or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
     )
@@ -179,7 +182,7 @@ def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) ->
         is_near = other.finding.service in needed or shares_machine(
             other.finding, (process.service,), manifest
         )
-        return is_near and other.fault not in EFFECT_KINDS
+        return is_near and not is_common_effect(other.finding.check)
     is_fault = other.mechanism is Mechanism.LOG or evidence.service(other.service).was_down
     return is_fault and other.service in needed
 

@@ -52,6 +52,10 @@ METRICS_WAIT_MS = SCRAPE_SPAN_MS
 """How long to wait if the suspect's own metrics have not been scraped since the incident began, or if it may be slow rather than hung."""
 CHECK_WAIT_MS = 7_000
 """How long to wait for a direct check to name what has used up a resource, or to see lock waits. A restart would hide both."""
+WALK_WAIT_MS = 7_000
+"""How long to wait for a walk before a running service is blamed. A restart would not lift a firewall rule."""
+WALK_LEAD_MS = 1_000
+"""A walk that began this long before an incident opened has met the same failure."""
 LOCK_WAIT_MS = PILE_UP_MS + CHECK_WAIT_MS
 """How long to wait for lock waits in a database to end or to become a critical finding."""
 REPORT_DELAY_MS = 8_000

@@ -7,7 +7,7 @@ from engine.changes.verdicts.blame import Standing
 from engine.core.types import FaultKind, Hypothesis
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.incident_evidence import Evidence, OwnRanking, SuspectEvidence
-from engine.diagnosis.model import Decision, Strength, Wait, WaitReason
+from engine.diagnosis.model import Decision, Mechanism, Strength, Wait, WaitReason
 from engine.diagnosis.timing import (
     CHECK_WAIT_MS,
     CONCLUSIVE_PERMILLE,
@@ -16,6 +16,7 @@ from engine.diagnosis.timing import (
     METRICS_WAIT_MS,
     REPORT_DELAY_MS,
     UNEXPLAINED_WAIT_MS,
+    WALK_WAIT_MS,
 )
 
 SYMPTOM_ONLY_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
@@ -59,10 +60,21 @@ def _wait_for_certainty(decision: Decision, evidence: Evidence, ranking: OwnRank
     if hypotheses:
         suspect = ranking.suspects.get(hypotheses[0].service, SuspectEvidence())
         reason, wait_ms = _required_wait(hypotheses[0], suspect)
-        return Wait(reason, since_ms + wait_ms) if ranking.watched_ms < wait_ms else None
+        if ranking.watched_ms < wait_ms:
+            return Wait(reason, since_ms + wait_ms)
+        return _wait_for_walk(decision, evidence, hypotheses[0])
     if not decision.causes and ranking.probe_due_in_ms:
         # Other agents have probed already, and may diagnose once this step times out.
         return Wait(WaitReason.PROBE, evidence.now_ms + ranking.probe_due_in_ms)
+    return None
+
+
+def _wait_for_walk(decision: Decision, evidence: Evidence, best: Hypothesis) -> Wait | None:
+    """Wait before the ranking alone blames a process that its orchestrator reports as running."""
+    is_inferred = decision.causes[0].mechanism is Mechanism.RANKING
+    is_due = best.service in evidence.unwalked and evidence.open_for_ms < WALK_WAIT_MS
+    if evidence.is_undiagnosed and is_inferred and is_due:
+        return Wait(WaitReason.WALK, evidence.now_ms - evidence.open_for_ms + WALK_WAIT_MS)
     return None
 
 

@@ -106,6 +106,7 @@ class FieldLabel(StrEnum):
     POSTMORTEM = "Postmortem"
     DETECTED = "Detected"
     PROBE_RESULT = "Probe result"
+    REQUEST_PATH = "Request path"
 
 
 _WEBHOOK_KEYS: dict[str, str] = {
@@ -153,13 +154,13 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def is_quoted(self) -> bool:
-        """Whether the field's text is a log line or a diff, which a channel must show as code."""
-        return self.is_log_text or self.label == FieldLabel.DIFF
+        """Whether the field's text has log lines or a diff, which a channel must show as code."""
+        return self.is_log_text or self.has_lines
 
     @property
     def has_lines(self) -> bool:
-        """Whether the field's text consists of several lines: a stack trace or a diff."""
-        return self.label in (TRACE, FieldLabel.DIFF)
+        """Whether the field's text consists of several lines: a stack trace, a diff or a request's path."""
+        return self.label in (TRACE, FieldLabel.DIFF, FieldLabel.REQUEST_PATH)
 
     @property
     def is_command(self) -> bool:

@@ -208,11 +208,12 @@ def uncut_command(command: str) -> str:
 def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list[str]:
     """Return a notification field's value as printable lines of at most ``most`` characters each.
 
-    Only a stack trace and a diff have more than one line.
+    Only a stack trace, a diff and the path of a request have more than one line.
     """
     if not fact.has_lines:
         return [to_plain_line(fact.words, most)]
-    return [to_plain_line(it, min(most, MAX_TRACE_LINE)) for it in fact.words.splitlines()]
+    limit = most if fact.label == FieldLabel.REQUEST_PATH else min(most, MAX_TRACE_LINE)
+    return [to_plain_line(it, limit) for it in fact.words.splitlines()]
 
 
 def as_text(fact: NotificationField) -> str:

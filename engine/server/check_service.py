@@ -18,8 +18,10 @@ from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.server.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView
+from engine.server.walk_collector import MachineState, WalkCollector
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
+from engine.walk.model import WalkedService
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 """Returns the container ID, if any, and the main process of each running replica of a service."""
@@ -35,11 +37,13 @@ async def run_checks(
     evidence: EvidenceRecorder | None = None,
     fleet: Manifest | None = None,
     targets: Callable[[], tuple[ServiceTarget, ...]] | None = None,
+    walked: Callable[[], Sequence[WalkedService]] | None = None,
 ) -> AsyncGenerator[CheckScheduler | None]:
     """Run this machine's checks and publish their results while the context is open.
 
     Meanwhile, ``evidence`` can take snapshots of this machine. The discovered workloads of ``fleet``
     are checked too. ``targets`` returns the services, if they can change meanwhile.
+    ``walked`` describes them for the walks, which do not run without it.
     """
     if not has_checks(settings, paths):
         yield None
@@ -64,13 +68,20 @@ async def run_checks(
     def collectors(targets: Sequence[ServiceTarget]) -> Iterator[Collector]:
         if checks_machine:
             yield from of_machine(targets)
+        if checks_machine and targets and settings.checks.map and walked is not None:
+            yield WalkCollector(
+                lambda: MachineState(scheduler.report, walked(), scheduler.collectors),
+                settings.checks.site,
+            )
         if settings.prometheus:
             # aiohttp takes a third of a second to import.
             from engine.server.exporter_checks import exporter_collectors
 
             yield from exporter_collectors(manifest, settings, checks_machine=checks_machine)
 
-    scheduler = CheckScheduler(collectors, services, clock, redact_example, settings.checks.ignores)
+    scheduler: CheckScheduler = CheckScheduler(
+        collectors, services, clock, redact_example, settings.checks.ignores
+    )
     async with serve_check_socket(paths.checks_socket, scheduler), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(scheduler.run())
         if evidence is not None and settings.checks.host and checks_machine:

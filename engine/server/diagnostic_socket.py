@@ -29,6 +29,7 @@ from engine.stream.queries import (
     RequestsQuery,
     SessionsQuery,
     SnapshotQuery,
+    WalkQuery,
 )
 
 if TYPE_CHECKING:
@@ -45,7 +46,7 @@ MAX_ANSWER_BYTES = 1 << 20
 MAX_LINES = 400
 MAX_LINE_CHARS = 600
 
-ActuatorQuery = SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery
+ActuatorQuery = SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery | WalkQuery
 
 log = structlog.get_logger()
 
@@ -93,6 +94,8 @@ class _Reader:
                     found = await _kubernetes(self._paths, query)
                 elif isinstance(query, RequestsQuery):
                     found = await run_in_daemon_thread(_requests, self._collectors(), query)
+                elif isinstance(query, WalkQuery):
+                    found = await run_in_daemon_thread(_walk, self._collectors(), query)
                 else:
                     found = await run_in_daemon_thread(_sessions, self._collectors(), query)
         except (QueryFailed, msgspec.DecodeError) as error:
@@ -132,6 +135,23 @@ def _requests(collectors: Sequence[Collector], query: RequestsQuery) -> Diagnost
         if isinstance(it, TrafficCollector):
             return describe_requests(*it.requests(query.service, query.from_ms, query.to_ms), query)
     return describe_requests((), {}, query)
+
+
+def _walk(collectors: Sequence[Collector], query: WalkQuery) -> Diagnostics:
+    """Walk now. The query only selects among the sites and services of the map."""
+    from engine.core.codec import Malformed
+    from engine.server.walk_collector import WalkCollector
+    from engine.walk.printing import walk_lines, without_quotes
+
+    walker = next((it for it in collectors if isinstance(it, WalkCollector)), None)
+    if walker is None:
+        raise QueryFailed("nothing can be walked, because the engine's machine has no map")
+    try:
+        lines = [line for it in walker.walk_now(query.target) for line in walk_lines(it)]
+    except Malformed as error:
+        raise QueryFailed(str(error)) from None
+    shown = lines if query.log_lines else map(without_quotes, lines)
+    return Diagnostics(tuple(shown) or ("No test of the engine's machine has failed.",))
 
 
 def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnostics:

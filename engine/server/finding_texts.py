@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from engine.checks.model import MAX_FINDINGS, CheckReport, FindingSeverity
 from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.state_machine import IncidentStateMachine
@@ -20,6 +22,15 @@ SAVE_INTERVAL_MS = 5_000
 MAX_RECENT = 1_024
 """Maximum number of findings whose newest text is remembered."""
 MAX_STORED_PER_INCIDENT = 4 * MAX_FINDINGS_PER_INCIDENT
+
+
+def _has_new_chain(finding: ShownFinding, stored: ShownFinding) -> bool:
+    """Check for the first walk, or the first with a confirmed cause. Others would only repeat it."""
+
+    def rank(it: ShownFinding) -> tuple[bool, bool]:
+        return any(line.startswith("Cause (confirmed)") for line in it.chain), bool(it.chain)
+
+    return rank(finding) > rank(stored)
 
 
 class FindingTexts:
@@ -72,8 +83,14 @@ class FindingTexts:
                 if before is None and len(stored) < MAX_STORED_PER_INCIDENT:
                     has_new = True
                     stored[key] = self._unsaved[incident.key, key] = StoredFinding(shown, shown)
+                elif before is not None and _has_new_chain(shown, before.first):
+                    has_new = True
+                    first, worst = (
+                        replace(it, chain=shown.chain) for it in (before.first, before.worst)
+                    )
+                    stored[key] = self._unsaved[incident.key, key] = StoredFinding(first, worst)
                 elif before is not None and is_new_worst(shown, before.worst):
-                    worse = StoredFinding(before.first, shown)
+                    worse = StoredFinding(before.first, replace(shown, chain=before.first.chain))
                     stored[key] = self._unsaved[incident.key, key] = worse
         if self._unsaved and (has_new or not 0 <= now_ms - self._saved_ms < SAVE_INTERVAL_MS):
             self._saved_ms = now_ms

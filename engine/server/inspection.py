@@ -1,18 +1,17 @@
 """Runs all direct checks once on this machine, with discovered services and without settings."""
 
 import asyncio
-import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.host.read import proc
 from engine.checks.host.services import SERVICE_DOWN
-from engine.checks.mapping.collectors import MapCollector
 from engine.checks.model import (
     CheckedObject,
     CheckFinding,
@@ -31,7 +30,6 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -39,10 +37,9 @@ from engine.remediation.orchestrators.discovered import (
 )
 from engine.remediation.orchestrators.docker.find import docker_host
 from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.systemd.logs import recent_journal_line
-from engine.server.inspection_walks import run_walks, with_addresses
+from engine.server.machine_walks import run_walks
+from engine.server.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
-from engine.topology.builder import MapMemory
 from engine.topology.health import Availability
 from engine.walk.model import Walk, WalkedService
 
@@ -97,7 +94,7 @@ async def inspect_machine(
     services = (*targets, *_unmanaged_servers(targets))
     spellings = {it.configured_name: it.name for it in targets}
     stores = {spellings.get(name, name): it for name, it in config.datastore.items()}
-    config = msgspec.structs.replace(config, datastore=stores)
+    config = replace(config, datastore=stores)
     scheduler = CheckScheduler(
         partial(machine_collectors, config=config, credentials_dir=credentials_dir),
         lambda: services,
@@ -106,24 +103,22 @@ async def inspect_machine(
         config.ignores,
     )
     report = await scheduler.run_once()
-    mapper = scheduler.collector(MapCollector.name)
-    memory = (mapper.memory if isinstance(mapper, MapCollector) else None) or MapMemory()
     by_name = {it.name: it for it in found}
-    walked = {it.name: _walked(it, by_name.get(it.name), states.get(it.name)) for it in services}
+    walked = [_walked(it, by_name.get(it.name), states.get(it.name)) for it in services]
 
     def walk() -> Iterator[Walk]:
-        addressed = {name: with_addresses(it, memory) for name, it in walked.items()}
-        yield from run_walks(target, addressed, report, config.site)
+        known, requests = walk_inputs(walked, report, scheduler.collectors)
+        yield from run_walks(target, known, report, config.site, requests)
 
     walks, unfinished = await _finished_walks(walk())
     failed = list(_failed_services(found, states))
-    failed += _walk_findings(walks, (*report.findings, *failed), walked)
+    failed += _walk_findings(walks, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
-    walks = [it for it in walks if target or not config.ignores(_walk_finding(it, walked))]
+    walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
     collectors = (*report.collectors, *_discovery_statuses(results), *unfinished)
-    report = msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
+    report = replace(report, findings=tuple(findings), collectors=collectors)
     return Inspection(services, report, tuple(walks))
 
 
@@ -153,47 +148,32 @@ def _walked(
     target: ServiceTarget, found: DiscoveredService | None, state: ObservedState | None
 ) -> WalkedService:
     """Describe a service for the walk."""
-    if found is None:
-        return WalkedService(name=target.name, pids=target.pids)
-    table = {key: str(value) for key, value in found.resource.items()}
-    is_system_unit = table.get("type") == "systemd" and "user" not in table
-    is_down = state is not None and not state.alive and state.exit != ON_DEMAND
-    return WalkedService(
-        name=target.name,
-        pids=() if is_down else target.pids,
-        is_running=not is_down,
-        exit=state.exit if state is not None else "",
-        was_stopped=state is not None and state.on_purpose,
-        is_job=found.job,
-        unit=table["unit"] if is_system_unit else "",
-        user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
-        is_container=table.get("type") in ("docker", "compose"),
-        log_files=tuple(
-            filter(None, dict.fromkeys((found.errors, *(it.path for it in found.logs))))
-        ),
-        log_command=_log_command(found),
+    files = (found.errors, *(it.path for it in found.logs)) if found is not None else ()
+    service = described(target, found.resource if found is not None else {}, files)
+    if state is None or state.alive or state.exit == ON_DEMAND:
+        return service
+    return replace(
+        service, pids=(), is_running=False, exit=state.exit, was_stopped=state.on_purpose
     )
 
 
-def _walk_finding(walk: Walk, services: Collection[str]) -> CheckFinding:
-    is_service = walk.target in services
+def _walk_finding(walk: Walk) -> CheckFinding:
+    is_down = walk.state is Availability.DOWN
     return CheckFinding(
-        check=SERVICE_DOWN.id if is_service else SITE_DOWN.id,
-        severity=FindingSeverity.CRITICAL,
-        object=CheckedObject("service" if is_service else "site", walk.target),
-        service=walk.target if is_service else "",
+        check=SITE_DOWN.id if walk.is_site else SERVICE_DOWN.id,
+        severity=FindingSeverity.CRITICAL if is_down else FindingSeverity.WARNING,
+        object=CheckedObject("site" if walk.is_site else "service", walk.target),
+        service="" if walk.is_site else walk.target,
         summary=f"{walk.summary}.",
         next_command=walk.cause.next_command if walk.cause is not None else "",
     )
 
 
-def _walk_findings(
-    walks: Sequence[Walk], known: Sequence[CheckFinding], services: Collection[str]
-) -> list[CheckFinding]:
-    """Return a finding for each outage that only a walk has shown, such as one behind a password prompt."""
+def _walk_findings(walks: Sequence[Walk], known: Sequence[CheckFinding]) -> list[CheckFinding]:
+    """Return a finding for each problem that only a walk has shown, such as one behind a password prompt."""
     reported = {(it.check, it.object) for it in known}
-    found = (_walk_finding(it, services) for it in walks if it.state is Availability.DOWN)
-    return [it for it in found if (it.check, it.object) not in reported]
+    failed = (it for it in walks if it.state is Availability.DOWN or (it.cause and it.cause.check))
+    return [it for it in map(_walk_finding, failed) if (it.check, it.object) not in reported]
 
 
 def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget]:
@@ -236,22 +216,8 @@ def _failed_services(
             object=CheckedObject("service", service.name),
             service=service.name,
             summary=redact_example(summary),
-            next_command=_log_command(service),
+            next_command=log_command(service.resource, service.log),
         )
-
-
-def _log_command(service: DiscoveredService) -> str:
-    table = {key: str(value) for key, value in service.resource.items()}
-    match table:
-        case {"type": "systemd", "unit": unit}:
-            uid = account_of(table["owner"]).pw_uid if "owner" in table else None
-            return recent_journal_line(unit, 50, user="user" in table, uid=uid)
-        case {"type": "compose", "project": project, "service": name}:
-            return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
-        case {"type": "docker", "container": container}:
-            return shlex.join(("docker", "logs", "--tail=50", container))
-        case _:
-            return shlex.join(("tail", "-n", "50", service.log)) if service.log else ""
 
 
 def _discovery_statuses(results: Sequence[DiscoveryResult]) -> Iterator[CollectorStatus]:

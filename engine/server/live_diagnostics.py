@@ -28,6 +28,7 @@ from engine.stream.queries import (
     SnapshotQuery,
     StatusQuery,
     TracesQuery,
+    WalkQuery,
 )
 from engine.telemetry.log_examples import LogExample, RecentExamples
 
@@ -80,7 +81,13 @@ class LiveDiagnostics:
                 return await self._read(partial(stored.stored_summary, ledger, query))
             case SnapshotQuery() if query.incident:
                 return await self._read(partial(stored.saved_snapshots, ledger, query, now_ms))
-            case SnapshotQuery() | KubernetesQuery() | RequestsQuery() | SessionsQuery():
+            case (
+                SnapshotQuery()
+                | KubernetesQuery()
+                | RequestsQuery()
+                | SessionsQuery()
+                | WalkQuery()
+            ):
                 return await query_actuator(self._paths.diagnostics_socket, query)
             case PromqlQuery():
                 async with self._promql_turn:

@@ -15,8 +15,10 @@ from engine.core.paths import DataPaths
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
+from engine.server.walked_services import monitored_services
 from engine.topology.model import Connection, Omission
 from engine.topology.references import References, references_in
+from engine.walk.model import WalkedService
 
 
 class MachineMonitor:
@@ -110,6 +112,7 @@ class MachineMonitor:
             *(self._paths, settings, self._clock, self._processes_of, self._streams),
             *(self._evidence, fleet),
             targets=self._targets,
+            walked=self._walked,
         ) as self._checks:
             started.set()
             await asyncio.Event().wait()
@@ -119,3 +122,9 @@ class MachineMonitor:
 
     def _targets(self) -> tuple[ServiceTarget, ...]:
         return service_targets(*self._current[:2], self._processes_of) if self._current else ()
+
+    def _walked(self) -> list[WalkedService]:
+        if self._current is None:
+            return []
+        manifest, settings, _ = self._current
+        return monitored_services(self._targets(), manifest, settings, self.status)

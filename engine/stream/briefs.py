@@ -81,3 +81,5 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """If an API client proposed the fix: the proposer, each agent's reason and the proposer's text."""
     opinion: ModelOpinion | None = None
     """A model's investigation of the incident, if there is one. It has no influence on the other fields."""
+    request_path: tuple[str, ...] = ()
+    """The tested hops of a failing request, as ``inspect`` prints them."""

@@ -36,6 +36,8 @@ class ShownFinding(msgspec.Struct, frozen=True):
     since_ms: int = 0
     site: str = ""
     """The site whose requests fail, if the finding shows that."""
+    chain: tuple[str, ...] = ()
+    """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
 
     @property
     def statement(self) -> str:

@@ -119,6 +119,14 @@ class SessionsQuery(StreamQuery, frozen=True, tag="sessions"):
     service: str = ""
 
 
+class WalkQuery(StreamQuery, frozen=True, tag="walk"):
+    """Asks for ``Diagnostics`` with the tested hops of a site or a service, or of all that fail."""
+
+    target: str = ""
+    log_lines: bool = True
+    """If false, the quoted log lines are left out."""
+
+
 class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):
     """Asks for ``Diagnostics`` with the processes and stacks in a snapshot of evidence."""
 
@@ -280,6 +288,7 @@ DiagnosticQuery = (
     | PromqlQuery
     | RequestsQuery
     | SessionsQuery
+    | WalkQuery
 )
 Query = (
     ServiceQuery
@@ -305,7 +314,9 @@ def reads_monitored_system(query: Query) -> bool:
         case SnapshotQuery():
             return not query.incident
         case _:
-            return isinstance(query, KubernetesQuery | PromqlQuery | RequestsQuery | SessionsQuery)
+            return isinstance(
+                query, KubernetesQuery | PromqlQuery | RequestsQuery | SessionsQuery | WalkQuery
+            )
 
 
 class QueryFailed(Exception):

@@ -96,6 +96,7 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
         value=finding.value,
         since_ms=finding.since_ms,
         site=_line(finding.site),
+        chain=tuple(map(_line, finding.chain[:MAX_DETAILS])),
     )
 
 
@@ -116,6 +117,13 @@ def as_past(finding: ShownFinding) -> ShownFinding:
 def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:
     """Return the names of the sites that the findings show to be down."""
     return sorted({it.object.name for it in findings if it.check == SITE_DOWN.id})
+
+
+def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> list[str]:
+    """Return the hops of a failing request. The walk's own verdict is omitted beside a confirmed cause."""
+    chain = next((it.chain for it in findings if it.chain), ())
+    verdicts = ("Cause", "Next: ") if is_confirmed else ("Cause: unknown",)
+    return [it for it in chain if not it.startswith(verdicts)]
 
 
 def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:

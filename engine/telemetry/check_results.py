@@ -264,6 +264,15 @@ class CheckResults:
         found = (it for report in current for it in report.sockets if it.service == service)
         return next(found, ServiceSockets(service=service))
 
+    def awaiting_walk(self, since_ms: int, now_ms: int) -> set[str]:
+        """Return the nodes that run walks, and have finished none that began after ``since_ms``."""
+        return {
+            node
+            for node, (at_ms, it) in self._reports.items()
+            if it.walked_ms is not None and now_ms - at_ms <= REPORT_STALE_MS
+            if at_ms - (it.at_ms - it.walked_ms) < since_ms
+        }
+
     def is_reporting(self, now_ms: int) -> bool:
         """Check whether any machine's checks have reported within ``REPORT_STALE_MS``."""
         return any(now_ms - at_ms <= REPORT_STALE_MS for at_ms, _ in self._reports.values())

@@ -120,7 +120,8 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
         (it.proxy, name): it for it in sites if it.proxy in inner for name in it.host_names or ("",)
     }
     found: dict[str, Site] = {}
-    for site in sorted(sites, key=lambda it: it.proxy in inner):
+    # If the link between two proxies is broken, visitors still arrive at the standard port.
+    for site in sorted(sites, key=lambda it: (it.proxy in inner, not _has_web_port(it))):
         behind = (
             repeated.get((it, site.name)) or repeated.get((it, ""))
             for it in site.callees
@@ -137,3 +138,7 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
         if site.host_names or site.proxy not in inner:
             found.setdefault(site.name, replace(site, routes=(*site.routes, *further)[:MAX_ROUTES]))
     return found.values()
+
+
+def _has_web_port(site: Site) -> bool:
+    return site.address is not None and site.address.port in (80, 443)

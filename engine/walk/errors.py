@@ -9,12 +9,15 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from engine.telemetry.levels import without_harmless
+from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 
-MAX_LINE_CHARS, MAX_MENTIONS = 1_000, 4
+MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
+MAX_QUOTE_CHARS = 300
 _ERROR = re.compile(
     r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfailed|failure|denied|refused|cannot|can't"
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
+    r"|not known|in use"
 )
 _EXCEPTION = re.compile(r"\b[\w.]*(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
 _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")
@@ -27,6 +30,16 @@ _MANAGER = re.compile(
 _PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
 _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
+_NODE_FRAME = re.compile(r"\s+(?:at (?:.* \()?(?:file://)?|- |from )(/[^\s:()]+)")
+_LOCATED = r"{0}\W*(?::|(?:on |at )?line )\d|line \d+ (?:of|in) \W?{0}"
+_VISITORS_FILE = re.compile(
+    r"(?i)(?:open|stat|realpath)\(\) \"|\" is not found|File does not exist"
+)
+_UNRESOLVED = re.compile(
+    r"(?i)name or service not known|name resolution|ENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
+    r"|could not (?:translate|resolve) host|host not found|could not be resolved|UnknownHost"
+    r"|unknown (?:mysql )?server host"
+)
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
 _HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?:[a-z][\w-]*\.)+[a-z]{2,})"
 _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
@@ -56,6 +69,18 @@ class LoggedError(NamedTuple):
     """The TCP addresses. The host is empty if the line has only a port."""
     source: str = ""
     """The file in which the error arose."""
+    is_visitors: bool = False
+    """Whether a web server lacks the file for a path that a visitor chose."""
+
+    @property
+    def key(self) -> str:
+        """The text without times and ids, which is the same if the error repeats."""
+        return re.sub(r"\w*\d\w*", "#", self.line) + "".join(map(str, self.addresses))
+
+    @property
+    def is_unresolved(self) -> bool:
+        """Whether the line says that a host name has no address."""
+        return _UNRESOLVED.search(self.line) is not None
 
     @property
     def is_write(self) -> bool:
@@ -68,21 +93,36 @@ class LoggedError(NamedTuple):
 
 def decisive_error(lines: Sequence[str]) -> LoggedError | None:
     """Return the innermost exception, else the first severe error, else the first error."""
+    return next(iter(errors_in(lines)), None)
+
+
+def errors_in(lines: Sequence[str]) -> list[LoggedError]:
+    """Return the different errors in ``lines``, the most decisive one first."""
     lines = [it[:MAX_LINE_CHARS].rstrip() for it in lines]
-    found = [(_weight(line), -index) for index, line in enumerate(lines)]
-    weight, position = max(found, default=(0, 0))
-    if not weight:
-        return None
-    index = -position
+    ranked = sorted((-weight, at) for at, it in enumerate(lines) if (weight := _weight(it)))
+    positions = [at for _, at in ranked]
     # Java prints the innermost exception last, and Python prints it first.
-    causes = [at for at, it in enumerate(lines) if at > index and it.startswith("Caused by: ")]
-    index = causes[-1] if causes else index
+    positions[:0] = [at for at, it in enumerate(lines) if it.startswith("Caused by: ")][-1:]
+    found: dict[str, LoggedError] = {}
+    for at in positions[:MAX_EXAMINED]:
+        error = _error_at(lines, at)
+        found.setdefault(error.key, error)
+    return list(found.values())
+
+
+def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0])
-    frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in lines[:index][::-1][:6])
+    before = lines[max(0, index - 6) : index][::-1]
+    frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in before)
     paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]
-    located = (it for it in paths if re.search(rf"{re.escape(it)}\W*(?::|(?:on )?line )\d", line))
-    source = next((it[1] for it in frames if it), "") or next(located, "")
-    return LoggedError(line, _error_number(line), paths, _addresses(line), source)
+    located = [it for it in paths if re.search(_LOCATED.format(re.escape(it)), line)]
+    after = (it[1] for it in map(_NODE_FRAME.match, lines[index + 1 : index + 6]) if it)
+    source = next((it[1] for it in frames if it), "") or "".join(located[-1:]) or next(after, "")
+    number, addresses = _error_number(line), _addresses(line)
+    if number == errno.EADDRINUSE and not addresses:
+        addresses = _addresses(" ".join(lines[index + 1 : index + 4]))
+    is_visitors = number == errno.ENOENT and bool(_VISITORS_FILE.search(lines[index]))
+    return LoggedError(line, number, paths, addresses, source, is_visitors)
 
 
 def _weight(line: str) -> int:
@@ -120,3 +160,8 @@ def without_callees(definition: str) -> str:
     """Remove the variables and URLs by which a service's definition names other servers."""
     words = (it.strip('"') for it in definition.split())
     return " ".join(it for it in words if _OWN_VARIABLE.match(it) or not _CALLEE.match(it))
+
+
+def quoted(error: LoggedError) -> str:
+    """Return an error's redacted line in quotation marks, which the line itself never has."""
+    return f"“{re.sub('[“”]', chr(34), redact_example(error.line)[:MAX_QUOTE_CHARS])}”"

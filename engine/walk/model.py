@@ -1,5 +1,6 @@
 """The result of a walk, and what a walk may ask about a system. No I/O."""
 
+import math
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
@@ -11,7 +12,11 @@ from engine.checks.model import CheckedObject
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.topology.health import Availability
+from engine.topology.model import Site
 from engine.topology.proxy.model import Address
+
+NEW_S = 3_600
+"""A path that has changed within this time counts as a new problem."""
 
 
 class StepResult(StrEnum):
@@ -38,6 +43,12 @@ class Cause(msgspec.Struct, frozen=True):
     object: CheckedObject
     summary: str
     next_command: str = ""
+    services: tuple[str, ...] = ()
+    """The service that has the problem, followed by the callers that meet it."""
+    is_new: bool = False
+    """Whether the problem has just arisen or is never intended, so that it is no old, harmless one."""
+    check: str = ""
+    """The id of the check that stands for this kind of cause, if one does."""
 
 
 class Walk(msgspec.Struct, frozen=True):
@@ -48,6 +59,8 @@ class Walk(msgspec.Struct, frozen=True):
     summary: str
     steps: tuple[Step, ...] = ()
     cause: Cause | None = None
+    is_site: bool = True
+    """False if the target is a service."""
 
 
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,13 +76,62 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     listeners: tuple[Address, ...] = ()
     calls: tuple[Address, ...] = ()
     """The addresses that its settings name or that it is connected to. Only these are contacted."""
+    called_at: tuple[Address, ...] = ()
+    """The listeners that are known to be needed."""
     unit: str = ""
     """Its unit in the machine's own systemd."""
+    user_unit: str = ""
+    """Its unit in the systemd of ``user``."""
     user: str = ""
     """The account that it runs as, if a manager other than systemd states that."""
     is_container: bool = False
+    containers: tuple[str, ...] = ()
+    """The names or ids of its containers."""
+    directories: tuple[str, ...] = ()
+    """The directories from which it runs the scripts of a site."""
     log_files: tuple[str, ...] = ()
     log_command: str = ""
+    known_causes: tuple[Cause, ...] = ()
+    """What the other checks have found about it, such as a lock in a database or a flood."""
+
+
+class FailedVisits(NamedTuple):
+    """The visitors' requests to a site that have failed since their routes last worked."""
+
+    total: int
+    route: str
+    """The route with the most failures."""
+    status: int
+    age_s: float
+    """How long ago the last few failures began."""
+    services: tuple[str, ...] = ()
+    is_outage: bool = False
+    """False if chance, or a scanner's requests, can explain the failures."""
+
+
+class LogLine(NamedTuple):
+    """A line of a service's log."""
+
+    age_s: float
+    text: str
+
+
+class ChangedFile(NamedTuple):
+    """A file of a service that has changed lately."""
+
+    path: str
+    attributes: str
+    age_s: float
+    is_missing: bool = False
+    """Whether a package has installed the file, and it has been deleted since."""
+
+
+class Process(NamedTuple):
+    """A process that holds a port or a lock."""
+
+    pid: int
+    name: str
+    is_suspended: bool = False
 
 
 class PathProblem(StrEnum):
@@ -95,6 +157,8 @@ class PathTest(NamedTuple):
     """The owner, the mode and the age of the last change."""
     is_certain: bool = True
     """False if the service also has a user that the problem does not affect."""
+    age_s: float = math.inf
+    """The time since the path changed or, if it is missing, since its directory did."""
 
 
 class Response(NamedTuple):
@@ -118,12 +182,28 @@ class System(Protocol):
         """Connect as ``caller``. Return 0 or the error number, or None if that cannot be tested."""
         ...
 
+    def seems_broken(self, caller: str, address: Address) -> bool:
+        """Check, without connecting, for a firewall rule, or for a socket's file that is unusable."""
+        ...
+
+    def resolve(self, caller: str, host: str) -> Sequence[str] | None:
+        """Return the addresses of a host name, or None if the caller's resolver cannot be asked."""
+        ...
+
     def test_path(self, service: str, path: str, *, writes: bool) -> PathTest | None:
         """Test a path as ``service`` without opening it. Return None if that is not possible."""
         ...
 
-    def changed_files(self, service: str, directory: str = "") -> Sequence[str]:
-        """Return the files in ``directory`` or in the service's own that changed lately, newest first."""
+    def changed_files(self, service: str, directories: Sequence[str] = ()) -> Sequence[ChangedFile]:
+        """Return what changed lately in ``directories`` and in the service's own, newest first."""
+        ...
+
+    def recent_lines(self, service: str) -> Sequence[LogLine]:
+        """Return what a service has logged in the last minutes, in the order of each log."""
+        ...
+
+    def test_configuration(self, service: str) -> Sequence[str]:
+        """Return the output of the server's own configuration test, if it has one and that fails."""
         ...
 
     def last_lines(self, service: str) -> Sequence[str]:
@@ -138,8 +218,12 @@ class System(Protocol):
         """Return the processes of a service."""
         ...
 
-    def holder(self, service: str, port: int) -> tuple[int, str] | None:
-        """Return the id and the name of the process that listens on a port in a service's network."""
+    def holder(self, service: str, port: int) -> Process | None:
+        """Return the process that listens on a port in a service's network."""
+        ...
+
+    def awaited_lock(self, pids: Sequence[int]) -> tuple[str, Process] | None:
+        """Return the file for whose lock one of ``pids`` waits, and the holder of that lock."""
         ...
 
     def port_name(self, port: int) -> str:
@@ -148,4 +232,8 @@ class System(Protocol):
 
     def firewall(self, caller: str, address: Address) -> Cause | None:
         """Return the firewall rule that blocks a connection, as a cause."""
+        ...
+
+    def inbound_firewall(self, site: Site) -> Cause | None:
+        """Return the firewall rule that keeps visitors from a site, as a cause."""
         ...

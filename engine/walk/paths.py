@@ -1,12 +1,15 @@
 """Turns the test of a path into a cause. No I/O."""
 
 import errno
+import re
 import shlex
 
 from engine.checks.model import CheckedObject
-from engine.walk.model import Cause, PathProblem, PathTest
+from engine.checks.sites.catalogue import UNUSABLE_PATH
+from engine.walk.model import NEW_S, Cause, PathProblem, PathTest
 
 _DENIED = (PathProblem.NOT_ENTERED, PathProblem.NOT_READ, PathProblem.NOT_WRITTEN)
+_NEEDED_FILE = re.compile(r"^/(?:etc|usr)/|\.(?:php|py|rb|[cm]?js|so|conf|ini|env|pem|key)$")
 EXPECTED_PROBLEMS: dict[int, tuple[PathProblem, ...]] = {
     errno.EACCES: _DENIED,
     # Many programs report a file that they may not reach as one that does not exist.
@@ -35,4 +38,12 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     else:
         summary = f"{service} cannot write to {path}, because its file system is {test.problem}."
         command = shlex.join(("findmnt", "-o", "+AVAIL", "-T", path))
-    return Cause(is_tied and test.is_certain, CheckedObject("path", path), summary, command)
+    is_file_system = test.problem in (PathProblem.READ_ONLY, PathProblem.FULL)
+    # A cache or a temporary directory changes all the time, and often lacks a file.
+    is_routine = test.problem is PathProblem.MISSING and not _NEEDED_FILE.search(path)
+    return Cause(
+        *(is_tied and test.is_certain, CheckedObject("path", path), summary, command),
+        services=(service,),
+        is_new=is_file_system or (test.age_s < NEW_S and not is_routine),
+        check="" if is_file_system else UNUSABLE_PATH.id,
+    )

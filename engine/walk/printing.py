@@ -1,5 +1,6 @@
 """Formats a walk as a chain of tests. No I/O."""
 
+import re
 from collections.abc import Iterator
 
 from engine.topology.health import Availability
@@ -11,6 +12,11 @@ _MARKS = {StepResult.PASSED: "✓", StepResult.FAILED: "✗", StepResult.UNKNOWN
 def walk_lines(walk: Walk) -> Iterator[str]:
     """Yield the summary, each step, the cause and the next command, each on one line."""
     return (" ".join(it.splitlines()) for it in _lines(walk))
+
+
+def without_quotes(line: str) -> str:
+    """Return a printed line without the log lines that it quotes."""
+    return re.sub("“.*”", "(a log line, which is not shared)", line)
 
 
 def _lines(walk: Walk) -> Iterator[str]:

@@ -158,6 +158,7 @@ def incident_page(
             "Impact", paragraph(brief.impact, "lead") + (_chart(view, zone) or extras.chart)
         )
         + card("Cause", paragraph(brief.cause, "lead") + evidence)
+        + card("Request path", items(map(text, brief.request_path), "hops"))
         + card("What changed", items(map(text, brief.what_changed), "bullets"))
         + _opinion(brief.opinion)
         + extras.details,

@@ -49,6 +49,7 @@ background:color-mix(in srgb,var(--tone) 10%,var(--card))}
 ul,dl,dd,figure{margin:0;padding:0}ul{list-style:none}
 .rows>li{padding:.45rem 0}.rows>li+li{border-top:1px solid var(--line)}.rows>li:last-child{padding-bottom:0}
 .bullets{padding-left:1.1rem;list-style:disc;font-size:.875rem}
+.hops{font-size:.875rem;overflow-wrap:anywhere}
 .timeline>li{display:flex;align-items:baseline;gap:.7rem;padding:.2rem 0;font-size:.875rem}
 time{flex:none;font-variant-numeric:tabular-nums}
 .facts dt{margin-top:.5rem}

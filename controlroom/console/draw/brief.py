@@ -79,6 +79,7 @@ def _cause_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
             _part("Cause", text, width, 4 if place else 1, mark="· ")
             for place, text in enumerate(evidence)
         ),
+        _part("Path", "\n".join(it.brief.request_path), width, 3),
     ]
     row = it.row
     if row is None:

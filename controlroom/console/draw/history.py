@@ -126,6 +126,7 @@ def brief_lines(details: IncidentDetails, width: int) -> list[StyledLine]:
     facts = (
         ("Impact", [brief.impact]),
         ("Cause", [brief.cause, *brief.evidence]),
+        ("Path", list(brief.request_path)),
         ("Changed", brief.what_changed),
         ("Fix", [step.text for step in brief.fix]),
         ("Note", [f"{note.author}: {note.text}" for note in brief.notes]),

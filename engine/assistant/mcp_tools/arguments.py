@@ -55,6 +55,12 @@ class AnyService(Arguments, frozen=True):
     service: ServiceOrAll = ""
 
 
+class WalkArguments(Arguments, frozen=True):
+    """Arguments of the ``walk`` tool."""
+
+    target: Annotated[str, _text("A site's host name or a service; empty for all that fail.")] = ""
+
+
 class OneIncident(Arguments, frozen=True):
     """Arguments of a tool about one incident."""
 

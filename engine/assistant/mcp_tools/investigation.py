@@ -274,6 +274,10 @@ async def _sessions(context: ToolContext, given: takes.AnyService) -> Diagnostic
     return await context.moment.queries.diagnose(query)
 
 
+async def _walk(context: ToolContext, given: takes.WalkArguments) -> Diagnostics:
+    return await context.moment.queries.diagnose(queries.WalkQuery(given.target, context.log_lines))
+
+
 async def _promql(context: ToolContext, given: takes.PromqlArguments) -> Diagnostics:
     query = queries.PromqlQuery(given.query, given.minutes, given.server)
     return await context.moment.queries.diagnose(query)
@@ -394,6 +398,13 @@ TOOLS: Sequence[InvestigationTool[Any]] = (
         "and upstream. By default, shows the first failed or slow requests of the incident's "
         "period and those just before them. Use it to find which request came first.",
         *(takes.RequestsArguments, _requests),
+    ),
+    InvestigationTool(
+        "walk",
+        "Follow a failing request hop by hop: DNS, TLS, the proxy, the upstream socket, the "
+        "application and its dependencies. Tests each connection and each path in an error as the "
+        "service's user, and the firewall. Use it first when a site or a route fails.",
+        *(takes.WalkArguments, _walk, True),
     ),
     InvestigationTool(
         "sessions",

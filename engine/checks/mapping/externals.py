@@ -24,6 +24,7 @@ UNRESPONSIVE = Check(
     fault=FaultKind.HANG,
     cause="dependency-fails",
     opens_incident=False,
+    follows=("walk.firewall",),
 )
 MIN_WAIT_MS = 5_000
 

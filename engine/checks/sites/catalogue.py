@@ -40,4 +40,39 @@ PORT_UNRESPONSIVE = Check(
     fault=FaultKind.HANG,
     restart_helps=True,
 )
-CHECKS = (SITE_DOWN, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE)
+_WALKED = "Critical if a walk along a failing request has reproduced the failure. It explains an incident, but opens none."
+UNUSABLE_PATH = Check(
+    id="walk.path",
+    title="A service cannot use a file or a directory",
+    why="The requests that need the path fail, and a restart does not change that.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    opens_incident=False,
+    is_reproduced=True,
+)
+BLOCKED_CONNECTION = Check(
+    id="walk.firewall",
+    title="A firewall rule blocks a connection",
+    why="The server cannot be reached although it runs, so its restart does not help.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    fault=FaultKind.UNREACHABLE,
+    opens_incident=False,
+    is_reproduced=True,
+)
+LOST_LISTENER = Check(
+    id="walk.listener",
+    title="A service has lost its port or the file of its socket",
+    why="Its callers reach another process or nothing.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    fault=FaultKind.CRASH,
+    opens_incident=False,
+    restart_helps=True,
+    is_reproduced=True,
+)
+WALK_CHECKS = (UNUSABLE_PATH, BLOCKED_CONNECTION, LOST_LISTENER)
+CHECKS = (SITE_DOWN, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)

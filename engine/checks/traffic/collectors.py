@@ -245,7 +245,12 @@ class TrafficCollector(Collector):
                     complete_since_ms.get(log.service, 0),
                 )
                 found += [
-                    LoggedRequest(log.service, behind.get(it.upstream, ""), it)
+                    LoggedRequest(
+                        log.service,
+                        behind.get(it.upstream, ""),
+                        it,
+                        it.site or log.monitor.only_site,
+                    )
                     for it in samples.between(from_ms, to_ms)
                     if service in ("", log.service, behind.get(it.upstream))
                 ]

@@ -34,6 +34,8 @@ class RequestSample(msgspec.Struct, frozen=True, gc=False):
     upstream: str
     is_failed: bool
     is_slow: bool
+    site: str = ""
+    """The site, if the line itself shows it."""
 
 
 class LoggedRequest(msgspec.Struct, frozen=True):
@@ -42,6 +44,7 @@ class LoggedRequest(msgspec.Struct, frozen=True):
     service: str
     upstream_service: str
     sample: RequestSample
+    site: str = ""
 
 
 class RequestSamples:
@@ -65,7 +68,8 @@ class RequestSamples:
         method = request.method if request.method in METHODS else "OTHER"
         self._count += 1
         sample = RequestSample(
-            self._count, now_ms, method, route, status, duration_ms, upstream, is_failed, is_slow
+            *(self._count, now_ms, method, route, status, duration_ms, upstream),
+            *(is_failed, is_slow, request.site),
         )
         if (is_failed or is_slow) and self._is_onset(sample):
             self._onsets.append([*islice(reversed(self._newest), AROUND_ONSET)])

@@ -34,6 +34,7 @@ from engine.stream.queries import (
     SnapshotQuery,
     StatusQuery,
     TracesQuery,
+    WalkQuery,
 )
 from engine.stream.state import ScreenState
 from engine.telemetry.buffer import BufferedSecond, buffer_time_range, read_buffer
@@ -78,6 +79,8 @@ def recorded_diagnostics(ledger: Path, query: DiagnosticQuery, shown: ScreenStat
             raise QueryFailed(
                 "single requests are kept only while the engine runs. Use the stored traffic"
             )
+        case WalkQuery():
+            raise QueryFailed("a walk tests the live system, so it cannot run on stored data")
         case SessionsQuery():
             raise QueryFailed(
                 "sessions can be read only while the engine runs. Use the stored findings of checks"

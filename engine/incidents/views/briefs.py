@@ -24,7 +24,7 @@ from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.labels import status_label
 from engine.stream.state import TimelineEntry
 from engine.summary.change_text import diff_excerpt
-from engine.summary.findings import is_symptom
+from engine.summary.findings import is_symptom, request_path
 from engine.summary.formatting import (
     MINUTE_MS,
     broke,
@@ -120,6 +120,7 @@ def incident_brief(
     next_step, next_command = _next_step(incident, machine, summary, context)
     changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
+    is_confirmed = summary.cause is not None and summary.cause.is_confirmed
     return IncidentBrief(
         headline=short_headline(summary),
         state=_state(incident, machine, summary),
@@ -128,6 +129,7 @@ def incident_brief(
         impact_service=context.impact_service,
         cause=_cause(summary),
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
+        request_path=tuple(request_path(summary.findings, is_confirmed=is_confirmed)),
         what_changed=(*changes, *describe_change_coverage(summary)),
         fix=plan.steps if plan is not None else (),
         risk=plan.risk if plan is not None else "",

@@ -14,6 +14,7 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.attributes import has_recovery_status
+from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
@@ -58,7 +59,7 @@ from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.summary.builder import notes_in
-from engine.summary.findings import failing_routes
+from engine.summary.findings import failing_routes, request_path
 from engine.summary.formatting import (
     broke,
     capitalize_first,
@@ -413,6 +414,9 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     cause = account.suspects[0].finding if account.suspects else None
     if other := next((it for it in account.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
+    is_confirmed = account.cause_status is CauseStatus.CONFIRMED
+    if hops := request_path(account.findings, is_confirmed=is_confirmed):
+        yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     if command := _next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 

@@ -9,7 +9,7 @@ from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
 from engine.changes.access.as_user import SYSTEM_PATH, run_as
-from engine.checks.datastores.read.processes import local_addresses
+from engine.checks.datastores.read.processes import local_addresses, network_of
 from engine.walk.firewall import (
     Address,
     BlockingRule,
@@ -21,10 +21,18 @@ from engine.walk.firewall import (
 )
 
 TOOL_TIMEOUT_S = 2.0
+TableCache = dict[tuple[int, int], list[Table]]
+"""The rules that have been read, by network namespace and IP version."""
 
 
 def blocking_rule(
-    network_pid: int, host: str, port: int, *, uid: int | None, is_inbound: bool = False
+    network_pid: int,
+    host: str,
+    port: int,
+    *,
+    uid: int | None,
+    is_inbound: bool = False,
+    known: TableCache | None = None,
 ) -> BlockingRule | None:
     """Return the rule that blocks a new TCP connection, or None if there is none or it is unknown.
 
@@ -37,7 +45,10 @@ def blocking_rule(
         if isinstance(address, IPv6Address) and address.ipv4_mapped:
             address = address.ipv4_mapped
         pid = 0 if _is_own_namespace(network_pid) else network_pid
-        if not (tables := _read_tables(pid, address.version)):
+        known, key = {} if known is None else known, (network_of(pid or "self"), address.version)
+        if key not in known:
+            known[key] = _read_tables(pid, address.version)
+        if not (tables := known[key]):
             return None
         packet = _inbound(pid, address, port) if is_inbound else _outbound(pid, address, port, uid)
     except (OSError, ValueError):

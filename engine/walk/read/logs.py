@@ -1,50 +1,65 @@
-"""Reads the end of log files and of the journal."""
+"""Reads the end of a service's log files, of its journal and of its containers' output."""
 
 import os
+import re
 import stat
-from collections.abc import Generator, Sequence
+import time
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from datetime import datetime
+from functools import cached_property
+from itertools import islice
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
 from engine.changes.access.as_user import may_read, run_as
 from engine.changes.access.users import controller_of
+from engine.checks.traffic.read.processes import process_tree, written_files
+from engine.walk.errors import decisive_error
+from engine.walk.log_times import dated
+from engine.walk.model import LogLine, WalkedService
 
-MAX_BYTES, MAX_LINES, TOOL_TIMEOUT_S = 64 << 10, 400, 3.0
+MAX_BYTES, MAX_LINES, MAX_JOURNAL_LINES, TOOL_TIMEOUT_S = 64 << 10, 400, 2_000, 3.0
+MAX_FILES, MAX_ENTRIES, MAX_CONTAINERS = 12, 2_000, 2
+RECENT_S = 300
+_LOG_NAME = re.compile(r"(?:[._-](?:log|err|out)|/logs?/[^.]+)$")
+_NOT_ERRORS = re.compile(r"(?:access|slow|audit|bin|wtmp|btmp|lastlog|mail|auth)[^/]*$")
+_OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log")
+_DESCRIPTOR = re.compile(r"/proc/\d+/fd/\d+")
 
 
 @contextmanager
-def _opened(path: str) -> Generator[tuple[int, int]]:
-    """Yield a log's descriptor and size. A link must not show more than its owner could read."""
+def _opened(path: str) -> Generator[tuple[int, os.stat_result]]:
+    """Yield a log's descriptor and status. A link must not show more than its owner could read."""
     handle = os.open(path, os.O_PATH)
     try:
         status, real_path = os.fstat(handle), str(Path(f"/proc/self/fd/{handle}").readlink())
-        is_linked = real_path != path or status.st_nlink > 1
+        is_linked = (real_path != path or status.st_nlink > 1) and not _DESCRIPTOR.fullmatch(path)
         controller = controller_of([path]) if is_linked else None
         if not stat.S_ISREG(status.st_mode) or (
             controller is not None and not may_read(controller, real_path, status.st_ino)
         ):
             raise PermissionError(path)
         with Path(f"/proc/self/fd/{handle}").open("rb") as file:
-            yield file.fileno(), status.st_size
+            yield file.fileno(), status
     finally:
         os.close(handle)
 
 
-def size_of(path: str) -> int:
-    """Return the size of a log file, or 0."""
+def _status(path: str) -> os.stat_result | None:
     with suppress(OSError):
-        return Path(path).stat().st_size
-    return 0
+        return Path(path).stat()
+    return None
 
 
 def file_lines(path: str, start: int | None = None) -> list[str]:
     """Return the lines of a log from the offset ``start``, by default its last lines."""
-    with suppress(OSError), _opened(path) as (descriptor, size):
-        offset = max(0, size - MAX_BYTES) if start is None else start
+    with suppress(OSError), _opened(path) as (descriptor, status):
+        offset = max(0, status.st_size - MAX_BYTES) if start is None else start
         lines = os.pread(descriptor, MAX_BYTES, offset).decode(errors="replace").splitlines()
-        return lines[-MAX_LINES // 8 :] if start is None else lines[:MAX_LINES]
+        return lines[-MAX_LINES:] if start is None else lines[:MAX_LINES]
     return []
 
 
@@ -55,16 +70,144 @@ def tool_output(*argv: str) -> str:
     return ""
 
 
-def journal_lines(matches: Sequence[str]) -> list[tuple[str, str]]:
-    """Return the unit and the text of the newest journal lines that ``matches`` select."""
-    fields = "--output-fields=MESSAGE,_SYSTEMD_UNIT"
-    options = ("--quiet", "--no-pager", "--all", "--output=json", fields, f"--lines={MAX_LINES}")
-    found: list[tuple[str, str]] = []
+class _Entry(NamedTuple):
+    unit: str
+    at_s: float
+    text: str
+
+
+def _journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
+    fields = "--output-fields=MESSAGE,_SYSTEMD_UNIT,_SYSTEMD_USER_UNIT"
+    options = ("--quiet", "--no-pager", "--all", "--output=json", fields, f"--lines={limit}")
+    found: list[_Entry] = []
     for row in tool_output("journalctl", *options, *matches).splitlines():
-        with suppress(msgspec.DecodeError, ValueError, TypeError):
+        with suppress(msgspec.DecodeError, ValueError, TypeError, KeyError):
             entry = msgspec.json.decode(row)
-            message = entry.get("MESSAGE") or ""
+            message, at_s = entry.get("MESSAGE") or "", int(entry["__REALTIME_TIMESTAMP"]) / 1e6
             # The journal gives a message with control characters as a list of bytes.
             text = message if isinstance(message, str) else bytes(message).decode(errors="replace")
-            found += ((str(entry.get("_SYSTEMD_UNIT")), it) for it in text.splitlines())
+            unit = str(entry.get("_SYSTEMD_USER_UNIT") or entry.get("_SYSTEMD_UNIT"))
+            found += (_Entry(unit, at_s, it) for it in text.splitlines())
     return found
+
+
+def _container_output(service: WalkedService, since_s: float = 0) -> list[_Entry]:
+    found: list[_Entry] = []
+    for name in service.containers[:MAX_CONTAINERS]:
+        options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
+        with suppress(OSError):
+            result = run_as(None, ("docker", "logs", *options, "--", name), TOOL_TIMEOUT_S)
+            for row in (result.stdout + result.stderr).decode(errors="replace").splitlines():
+                stamp, _, text = row.partition(" ")
+                with suppress(ValueError):
+                    found.append(_Entry(name, datetime.fromisoformat(stamp).timestamp(), text))
+    return sorted(found, key=lambda it: it.at_s)
+
+
+def _is_error_log(path: str) -> bool:
+    return bool(_LOG_NAME.search(path)) and not _NOT_ERRORS.search(path)
+
+
+def _closed_logs(directories: Iterable[str]) -> Iterator[str]:
+    """Yield the log files that a script may open for each message, as PHP applications do."""
+    for directory in directories:
+        is_public = Path(directory).name in ("public", "public_html", "web", "htdocs", "www")
+        for base in (Path(directory), *([Path(directory).parent] if is_public else ())):
+            with suppress(OSError):
+                found = (it for pattern in _OWN_LOGS for it in base.glob(pattern))
+                yield from map(str, islice(found, MAX_ENTRIES))
+
+
+class ServiceLogs:
+    """Finds and reads the logs of this machine's services. Each is read at most once for each question."""
+
+    def __init__(self, services: Mapping[str, WalkedService]) -> None:
+        """Prepare to read the logs of ``services``."""
+        self._services, self._now_s = services, time.time()
+        self._recent: dict[str, list[LogLine]] = {}
+
+    @cached_property
+    def _open_files(self) -> dict[str, dict[tuple[int, int], str]]:
+        """By service, a path for each log that its settings name or that it has open."""
+        found: dict[str, dict[tuple[int, int], str]] = {}
+        for name, service in self._services.items():
+            named = ((_status(it), it) for it in service.log_files)
+            own = found[name] = {(at.st_dev, at.st_ino): it for at, it in named if at}
+            with suppress(OSError):
+                written = written_files([it for pid in service.pids for it in process_tree(pid)])
+                own |= {it.identity: it.link for it in written if _is_error_log(it.path)}
+        return found
+
+    def _files(self, service: WalkedService) -> list[str]:
+        found = dict(self._open_files[service.name])
+        if service.directories and not service.is_container:
+            taken = {it for files in self._open_files.values() for it in files}
+            pids = (it for pid in service.pids for it in process_tree(pid))
+            users = {at.st_uid for it in pids if (at := _status(f"/proc/{it}"))} - {0}
+            for path in filter(_is_error_log, _closed_logs((*service.directories, "/var/log"))):
+                at = _status(path)
+                is_own = at is not None and at.st_uid in users and stat.S_ISREG(at.st_mode)
+                if at and is_own and at.st_mtime > self._now_s - RECENT_S:
+                    found |= dict.fromkeys({(at.st_dev, at.st_ino)} - taken, path)
+        return list(found.values())[:MAX_FILES]
+
+    def mark(self) -> dict[str, dict[str, int]]:
+        """Return the size of each service's files, for ``since``."""
+        files = ((name, self._files(it)) for name, it in self._services.items())
+        return {name: {it: at.st_size for it in own if (at := _status(it))} for name, own in files}
+
+    def since(
+        self, names: Iterable[str], sizes: Mapping[str, Mapping[str, int]], since_s: float
+    ) -> dict[str, list[str]]:
+        """Return what the named services have logged since ``mark`` returned ``sizes``."""
+        journal = self._journal_since(since_s)
+        found: dict[str, list[str]] = {}
+        for service in (self._services[it] for it in names):
+            entries = self._output(service, journal, since_s)
+            lines = found[service.name] = [it.text for it in entries]
+            lines += (it for path, at in sizes[service.name].items() for it in file_lines(path, at))
+        return found
+
+    def _journal_since(self, since_s: float) -> list[_Entry]:
+        has_units = any(it.unit or it.user_unit for it in self._services.values())
+        return _journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES) if has_units else []
+
+    def _output(
+        self, service: WalkedService, journal: Sequence[_Entry], since_s: float
+    ) -> list[_Entry]:
+        unit = service.unit or service.user_unit
+        return [it for it in journal if it.unit == unit] + _container_output(service, since_s)
+
+    @cached_property
+    def _recent_journal(self) -> list[_Entry]:
+        return self._journal_since(self._now_s - RECENT_S)
+
+    def recent(self, name: str) -> list[LogLine]:
+        """Return what a service has logged in the last ``RECENT_S``."""
+        if name in self._services and name not in self._recent:
+            service, now_s = self._services[name], self._now_s
+            entries = self._output(service, self._recent_journal, now_s - RECENT_S)[-MAX_LINES:]
+            found = self._recent[name] = [LogLine(now_s - it.at_s, it.text) for it in entries]
+            for path in self._files(service):
+                if (at := _status(path)) and now_s - at.st_mtime < RECENT_S:
+                    found += dated(file_lines(path), now_s - at.st_mtime, RECENT_S)
+        return self._recent.get(name, [])
+
+    def last_start(self, service: WalkedService, invocation: str) -> list[str]:
+        """Return the output of a service's last start, and the last lines of its files."""
+        matches = (f"_SYSTEMD_INVOCATION_ID={invocation}", "+", f"INVOCATION_ID={invocation}")
+        entries = _journal(matches) if invocation else []
+        if not entries and (service.unit or service.user_unit):
+            own = f"_SYSTEMD_USER_UNIT={service.user_unit}"
+            entries = _journal([f"--unit={service.unit}" if service.unit else own])[-50:]
+        entries = entries or _container_output(service)[-50:]
+        found = [it.text for it in entries]
+        # A file may still hold the errors of earlier starts, which ended before this one began.
+        has_error = bool(invocation) and decisive_error(found) is not None
+        span_s = self._now_s - entries[0].at_s + 2 if has_error else float("inf")
+        for path in self._files(service):
+            age_s = self._now_s - at.st_mtime if (at := _status(path)) else 0
+            found += (
+                it.text for it in dated(file_lines(path)[-50:], age_s, min(span_s, age_s + 10))
+            )
+        return found

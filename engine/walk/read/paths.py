@@ -14,10 +14,7 @@ from engine.changes.read.files import user_name
 from engine.checks.datastores.read.processes import path_in_root
 from engine.walk.model import PathProblem, PathTest
 
-MAX_DEPTH, MAX_ENTRIES, MAX_CHANGED = 24, 20_000, 8
-RECENT_S, SEARCH_S = 86_400, 0.5
-MIN_FREE_BYTES = 64 << 10
-_NOT_SEARCHED = frozenset({".git", "__pycache__", "cache", "log", "logs", "tmp", "sessions"})
+MAX_DEPTH, MIN_FREE_BYTES = 24, 64 << 10
 
 
 def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) -> PathTest | None:
@@ -38,8 +35,13 @@ def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) ->
 
 def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> PathTest:
     problem, path = _first_problem(root, user, parts, writes=writes)
-    attributes = "" if problem is PathProblem.MISSING else _attributes((root / path).stat())
-    return PathTest(problem, str("/" / path), user_name(user.uid), _group(user.gid), attributes)
+    is_missing = problem is PathProblem.MISSING
+    status = (root / (path.parent if is_missing else path)).stat()
+    return PathTest(
+        *(problem, str("/" / path), user_name(user.uid), _group(user.gid)),
+        attributes="" if is_missing else attributes_of(status),
+        age_s=time.time() - status.st_ctime,
+    )
 
 
 def _first_problem(
@@ -83,31 +85,16 @@ def _group(gid: int) -> str:
     return str(gid)
 
 
-def _attributes(status: os.stat_result) -> str:
-    minutes = max(0, int(time.time() - status.st_ctime) // 60)
+def time_ago(age_s: float) -> str:
+    """Return a past time in words, such as ``4 min ago``."""
+    minutes = max(0, int(age_s) // 60)
     units = ((2_880, 1_440, "days"), (120, 60, "h"), (1, 1, "min"))
-    age = next(
-        (f"{minutes // size} {it} ago" for at, size, it in units if minutes >= at), "just now"
-    )
+    ages = (f"{minutes // size} {it} ago" for at, size, it in units if minutes >= at)
+    return next(ages, "just now")
+
+
+def attributes_of(status: os.stat_result) -> str:
+    """Return a file's owner, mode and time of the last change."""
     owner = f"{user_name(status.st_uid)}:{_group(status.st_gid)}"
+    age = time_ago(time.time() - status.st_ctime)
     return f"{owner}, {stat.S_IMODE(status.st_mode):04o}, changed {age}"
-
-
-def changed_files(pid: int, directory: str) -> list[str]:
-    """Return the files below a directory of process ``pid`` that changed last. Links are not followed."""
-    root, deadline_s = f"/proc/{pid}/root", time.monotonic() + SEARCH_S
-    found: list[tuple[float, str]] = []
-    pending, count = [path_in_root(pid, directory)], 0
-    for folder in pending:
-        with suppress(OSError), os.scandir(folder) as entries:
-            for entry in entries:
-                if (count := count + 1) > MAX_ENTRIES or time.monotonic() > deadline_s:
-                    pending.clear()
-                    break
-                status = entry.stat(follow_symlinks=False)
-                if stat.S_ISDIR(status.st_mode) and entry.name not in _NOT_SEARCHED:
-                    pending.append(entry.path)
-                elif stat.S_ISREG(status.st_mode) and not entry.name.endswith((".log", ".pyc")):
-                    found.append((status.st_ctime, entry.path.removeprefix(root)))
-    newest = sorted(found, reverse=True)[:MAX_CHANGED]
-    return [path for changed_s, path in newest if changed_s > time.time() - RECENT_S]

@@ -2,121 +2,199 @@
 
 import errno
 import os
+import posixpath
 import re
 import socket
+import threading
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
+from functools import cached_property
+from ipaddress import ip_address
+from itertools import islice
 
-from engine.changes.access.as_user import call_as
+from engine.changes.access.as_user import call_as, run_as
 from engine.changes.access.users import User, process_user, user_with_name
+from engine.changes.host.servers import check_arguments, server_of
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import (
-    MAX_TCP_ROWS,
+    local_addresses,
     network_of,
     path_in_root,
     proc_text,
     process_tree,
-    socket_inodes,
 )
 from engine.checks.datastores.read.sockets import socket_in_network
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.host.read import proc
-from engine.checks.mapping.read.settings import NameCache, read_hosts_file
+from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
+from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
-from engine.core.procfs.read import read_tcp_sockets
-from engine.core.procfs.tcp import TcpState
 from engine.telemetry.log_redaction import redact_example
+from engine.topology.model import Site
 from engine.topology.proxy.model import Address
-from engine.walk.errors import decisive_error
-from engine.walk.model import Cause, PathTest, Response, WalkedService
-from engine.walk.read import logs, paths
-from engine.walk.read.firewall import blocking_rule
+from engine.walk.addresses import is_local
+from engine.walk.firewall import BlockingRule
+from engine.walk.model import (
+    Cause,
+    ChangedFile,
+    LogLine,
+    PathTest,
+    Process,
+    Response,
+    WalkedService,
+)
+from engine.walk.read import changes, holders, logs, paths
+from engine.walk.read.firewall import TableCache, blocking_rule
 
-CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S = 1.5, 1.5, 0.3
+CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S, TEST_TIMEOUT_S = 1.5, 1.5, 0.3, 1.0, 5.0
 MAX_USERS, MAX_HOSTS = 4, 4
+MYSQL_PORT, MYSQL_TRUSTED_S = 3306, 3_600
+"""MySQL blocks a remote client after 100 connections without a login, so a success is remembered."""
 _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
 _PROPERTIES = "ExecStart,Environment,User,DynamicUser,RootDirectory,WorkingDirectory,InvocationID"
-_SHARED_DIRECTORIES = frozenset({"", "/", "/root", "/home", "/tmp", "/usr", "/var", "/run"})  # noqa: S108 - Only compared.
+_COMMAND = re.compile(r"path=(/\S+) ; argv\[\]=(.*?) ; ")
 
 
 class LocalSystem:
     """Tests connections and paths in each service's own network and mounts, and as its user."""
 
-    def __init__(self, services: Mapping[str, WalkedService], request_timeout_s: float) -> None:
-        """Prepare the tests of ``services``. Nothing is read yet."""
-        self._services, self._timeout_s = services, request_timeout_s
+    def __init__(
+        self,
+        services: Mapping[str, WalkedService],
+        request_timeout_s: float,
+        reached: dict[Address, float] | None = None,
+    ) -> None:
+        """Prepare the tests of ``services`` at one moment. ``reached`` outlasts that moment."""
+        self._services, self.timeout_s = services, request_timeout_s
+        self._reached = {} if reached is None else reached
         self._units: dict[str, dict[str, str]] = {}
-        self._names = NameCache()
+        self._accounts: dict[str, list[User]] = {}
+        self._names: dict[str, tuple[str, ...] | None] = {}
+        self._connections: dict[tuple[str, Address], int | None] = {}
+        self._last_lines: dict[str, list[str]] = {}
+        self._tables: TableCache = {}
+        self._logs = logs.ServiceLogs(services)
 
     def request(self, page: PageTarget) -> Response:
         """Request a page, and collect what the services log and do meanwhile."""
-        proxy, since_s = page.site.proxy, time.time()
-        files = {it.name: it.log_files for it in self._services.values()}
-        files[proxy] = tuple(dict.fromkeys((*page.site.error_logs, *files.get(proxy, ()))))
-        sizes = {path: logs.size_of(path) for own in files.values() for path in own}
+        proxy, sizes, since_s = page.site.proxy, self._logs.mark(), time.time()
         with ThreadPoolExecutor(1) as pool:
-            probe = pool.submit(probe_page, page, self._pid(proxy), self._timeout_s)
-            processes = {} if wait([probe], PENDING_S).done else self._all_processes()
+            probe = pool.submit(probe_page, page, self._pid(proxy), self.timeout_s)
+            is_quick = wait([probe], PENDING_S).done
+            processes = {} if is_quick else self._read_processes()
             result = probe.result()
         if result.is_complete:
             return Response(result, {}, {})
         time.sleep(LOG_DELAY_S)
-        has_units = any(it.unit for it in self._services.values())
-        journal = logs.journal_lines([f"--since=@{since_s:.6f}"]) if has_units else []
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
-        lines: dict[str, list[str]] = {}
-        for name, service in self._services.items():
-            found = [text for unit, text in journal if unit == service.unit]
-            found += (it for path in files[name] for it in logs.file_lines(path, sizes[path]))
-            # A visitor's request may have failed at the same time for another reason.
-            lines[name] = [it for it in found if not (at := _CLIENT.search(it)) or at[1] in own]
+        near = (proxy, *page.site.callees)
+        # Each container's output takes a process to read.
+        names = [name for name, it in self._services.items() if name in near or not it.containers]
+        # A visitor's request may have failed at the same time for another reason.
+        lines = {
+            name: [it for it in found if not (at := _CLIENT.search(it)) or at[1] in own]
+            for name, found in self._logs.since(names, sizes, since_s).items()
+        }
         return Response(result, lines, processes)
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""
+        if (caller, address) not in self._connections:
+            self._connections[caller, address] = self._connect(caller, address)
+        return self._connections[caller, address]
+
+    def _connect(self, caller: str, address: Address) -> int | None:
         users, pid = self._users(caller), self._pid(caller)
         if not users or not (address.path or 0 < address.port < 1 << 16):
             return None
+        if self._reached.get(address, 0) > time.monotonic() and not self.firewall(caller, address):
+            return None
         numbers: list[int | None] = []
-        for host in ("",) if address.path else self._resolve(caller, address.host):
+        for host in ("",) if address.path else self.resolve(caller, address.host) or ():
             numbers += (_connect(pid, it, address, host) for it in users)
             if 0 in numbers:
+                if address.port == MYSQL_PORT and not is_local(address):
+                    self._reached[address] = time.monotonic() + MYSQL_TRUSTED_S
                 return 0
         return next(iter(numbers), None)
+
+    def seems_broken(self, caller: str, address: Address) -> bool:
+        """Check for a firewall rule, or for a socket's file that ``caller`` cannot use."""
+        if not address.path:
+            return bool(address.port) and self.firewall(caller, address) is not None
+        test = self.test_path(caller, address.path, writes=False)
+        if test is not None and test.problem is None:
+            test = self.test_path(caller, address.path, writes=True)
+        return address.path.startswith("/") and test is not None and test.problem is not None
+
+    def resolve(self, caller: str, host: str) -> tuple[str, ...] | None:
+        """Return the addresses of ``host`` for ``caller``, or None if they are unknown."""
+        if host in ("", "localhost", "0.0.0.0", "::"):  # noqa: S104 - Only compared.
+            return ("127.0.0.1", "::1") if host in ("localhost", "::") else ("127.0.0.1",)
+        if ":" in host or is_address(host):
+            return (host,)
+        if found := read_hosts_file(self._pid(caller)).get(host):
+            return found[:MAX_HOSTS]
+        if caller in self._services and self._services[caller].is_container:
+            return None  # A container has its own resolver.
+        if host not in self._names:
+            # After one lookup has timed out, the others would too.
+            self._names[host] = None if None in self._names.values() else _look_up(host)
+        return self._names[host]
 
     def test_path(self, service: str, path: str, *, writes: bool) -> PathTest | None:
         """Test a path as ``service``."""
         return paths.examine_path(self._pid(service), self._users(service), path, writes=writes)
 
-    def changed_files(self, service: str, directory: str = "") -> Sequence[str]:
-        """Return the recently changed files in ``directory`` or in the service's working directory."""
-        pids = self._services[service].pids
-        own = (
-            proc.link(f"/proc/{pids[0]}/cwd")
-            if pids
-            else self._unit(service).get("WorkingDirectory", "")
-        )
-        directory = directory or own
-        is_own = directory.startswith("/") and directory not in _SHARED_DIRECTORIES
-        return paths.changed_files(self._pid(service), directory) if is_own else ()
+    def changed_files(self, service: str, directories: Sequence[str] = ()) -> Sequence[ChangedFile]:
+        """Return the recent changes in ``directories``, and among the service's settings and code."""
+        known = self._services[service]
+        if known.is_container and not known.pids:
+            return ()
+        own = self._unit(service).get("WorkingDirectory", "")
+        own = proc.link(f"/proc/{known.pids[0]}/cwd") if known.pids else own
+        words = self._command(service)
+        server = server_of(words[0]) if words else None
+        # A server's working directory holds its data, which changes all the time.
+        found = [*directories, *known.directories, *(() if server else (own,))]
+        found += changes.directories_named((service, *([server.name] if server else ())))
+        found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
+        found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
+        return changes.changed_files(self._pid(service), found)
+
+    def recent_lines(self, service: str) -> Sequence[LogLine]:
+        """Return what a service has logged in the last minutes."""
+        return self._logs.recent(service)
 
     def last_lines(self, service: str) -> Sequence[str]:
-        """Return the journal of the service's last start, and the end of its log files."""
-        run = self._unit(service).get("InvocationID")
-        matches = (f"_SYSTEMD_INVOCATION_ID={run}", "+", f"INVOCATION_ID={run}")
-        found = [text for _, text in logs.journal_lines(matches)] if run else []
-        unit = self._services[service].unit
-        if unit and not found:
-            found = [text for _, text in logs.journal_lines([f"--unit={unit}"])][-50:]
-        # A file may still hold the errors of earlier starts.
-        recent = () if run and decisive_error(found) else self._services[service].log_files
-        return [*found, *(it for path in recent for it in logs.file_lines(path))]
+        """Return the output of the service's last start, and the end of its log files."""
+        if service not in self._last_lines:
+            run = self._unit(service).get("InvocationID", "")
+            self._last_lines[service] = self._logs.last_start(self._services[service], run)
+        return self._last_lines[service]
+
+    def test_configuration(self, service: str) -> Sequence[str]:
+        """Run the test of a known server, with the program, the options and the user of its unit."""
+        words, unit = self._command(service), self._unit(service)
+        server = server_of(words[0]) if words and not self._services[service].pids else None
+        # A variable may name another configuration than the default one.
+        if server is None or not server.check or any("$" in it for it in words):
+            return ()
+        directory = unit.get("WorkingDirectory") or "/"
+        argv = (words[0], *check_arguments(server, words, directory))
+        variables = dict(it.partition("=")[::2] for it in unit.get("Environment", "").split())
+        for user in self._users(service)[:1]:
+            with suppress(OSError):
+                result = run_as(user, argv, TEST_TIMEOUT_S, variables=variables)
+                text = (result.stderr + result.stdout).decode(errors="replace")
+                return text.splitlines() if result.returncode else ()
+        return ()
 
     def definition(self, service: str) -> str:
         """Return the command and the variables of a unit."""
@@ -124,16 +202,15 @@ class LocalSystem:
 
     def processes(self, service: str) -> Sequence[ProcessState]:
         """Return the processes of a service."""
-        target = ServiceTarget(name=service, pids=self._services[service].pids)
-        return WorkerReader([target], redact_example).processes(service)
+        return self._processes.get(service, ())
 
-    def holder(self, service: str, port: int) -> tuple[int, str] | None:
+    def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port."""
-        rows = read_tcp_sockets(self._pid(service), states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
-        inodes = {it.inode for it in rows if it.local_port == port}
-        pids = map(int, proc.entries("/proc", proc.MAX_PROCESSES) if inodes else ())
-        pid = next((it for it in pids if inodes & socket_inodes(it)), 0)
-        return (pid, redact_example(proc_text(pid, "comm").strip())) if pid else None
+        return holders.port_holder(self._pid(service), port)
+
+    def awaited_lock(self, pids: Sequence[int]) -> tuple[str, Process] | None:
+        """Return the file for whose lock one of ``pids`` waits, and the lock's holder."""
+        return holders.awaited_lock(pids)
 
     def port_name(self, port: int) -> str:
         """Return the name of a port in ``/etc/services``."""
@@ -142,19 +219,54 @@ class LocalSystem:
         return ""
 
     def firewall(self, caller: str, address: Address) -> Cause | None:
-        """Return the rule that blocks a connection of ``caller``."""
-        users, host = self._users(caller), next(iter(self._resolve(caller, address.host)), "")
-        uid = users[0].uid if users else None
-        rule = blocking_rule(self._pid(caller), host, address.port, uid=uid) if host else None
+        """Return the rule that blocks each connection of ``caller`` to ``address``."""
+        users, hosts = self._users(caller), self.resolve(caller, address.host) or ()
+        uid, pid = users[0].uid if users else None, self._pid(caller)
+        rule = (
+            blocking_rule(pid, hosts[0], address.port, uid=uid, known=self._tables)
+            if hosts
+            else None
+        )
         if rule is None:
             return None
-        summary = f"The firewall blocks the connection from {caller} to {address}: {rule.text}."
-        return Cause(True, CheckedObject("rule", rule.text), summary, rule.list_command)
+        listed = (name for name, found in read_hosts_file(pid).items() if address.host in found)
+        name = "" if is_local(address) else "".join(f" ({it})" for it in islice(listed, 1))
+        summary = (
+            f"The firewall blocks the connection from {caller} to {address}{name}: {rule.text}."
+        )
+        return _rule_cause(rule, summary, caller, is_confirmed=True)
 
-    def _all_processes(self) -> dict[str, Sequence[ProcessState]]:
+    def inbound_firewall(self, site: Site) -> Cause | None:
+        """Return the rule that blocks visitors. It is confirmed if DNS sends them to this machine."""
+        pid, port = self._pid(site.proxy), site.address.port if site.address else 0
+        own = [it for it in local_addresses(pid) if ":" not in it and not it.startswith("127.")]
+        named = self.resolve("", "".join(site.host_names[:1]) or "localhost") or ()
+        public = [it for it in named if it in own and ip_address(it).is_global]
+        for host in (public or own)[:1]:
+            rule = blocking_rule(pid, host, port, uid=None, is_inbound=True, known=self._tables)
+            if rule is not None:
+                summary = f"The firewall blocks new visitors on port {port}: {rule.text}."
+                return _rule_cause(rule, summary, site.proxy, is_confirmed=bool(public))
+        return None
+
+    @cached_property
+    def _processes(self) -> dict[str, Sequence[ProcessState]]:
+        return self._read_processes()
+
+    def _read_processes(self) -> dict[str, Sequence[ProcessState]]:
         targets = [ServiceTarget(name=it.name, pids=it.pids) for it in self._services.values()]
         reader = WorkerReader(targets, redact_example)
         return {it: reader.processes(it) for it in self._services}
+
+    def _command(self, service: str) -> list[str]:
+        """Return the program and the arguments of a service's unit, or else of its process."""
+        if found := _COMMAND.search(self._unit(service).get("ExecStart", "")):
+            return [found[1], *found[2].split()[1:]]
+        return [
+            it
+            for pid in self._services[service].pids[:1]
+            for it in proc_text(pid, "cmdline").replace("\0", " ").split()
+        ]
 
     def _pid(self, service: str) -> int:
         known = self._services.get(service)
@@ -170,6 +282,11 @@ class LocalSystem:
 
     def _users(self, name: str) -> list[User]:
         """Return the users of a service's workers, or none if this process cannot act as them."""
+        if name not in self._accounts:
+            self._accounts[name] = self._read_users(name)
+        return self._accounts[name]
+
+    def _read_users(self, name: str) -> list[User]:
         service = self._services.get(name)
         if service is None or (service.is_container and not service.pids):
             return []
@@ -182,16 +299,27 @@ class LocalSystem:
         users = ([it for it in users if it.uid] or users)[:MAX_USERS]
         return [it for it in users if os.geteuid() in (0, it.uid)]
 
-    def _resolve(self, caller: str, host: str) -> tuple[str, ...]:
-        if host in ("", "localhost", "0.0.0.0", "::"):  # noqa: S104 - Only compared.
-            return ("127.0.0.1", "::1") if host in ("localhost", "::") else ("127.0.0.1",)
-        if ":" in host or is_address(host):
-            return (host,)
-        found = read_hosts_file(self._pid(caller)).get(host)
-        # A container has its own resolver.
-        if not found and not self._services[caller].is_container:
-            found = self._names.resolve([host]).get(host)
-        return found[:MAX_HOSTS] if found else ()
+
+def _rule_cause(rule: BlockingRule, summary: str, service: str, *, is_confirmed: bool) -> Cause:
+    subject = CheckedObject("rule", rule.text)
+    command = (is_confirmed and rule.delete_command) or rule.list_command
+    return Cause(is_confirmed, subject, summary, command, (service,), check=BLOCKED_CONNECTION.id)
+
+
+def _look_up(host: str) -> tuple[str, ...] | None:
+    """Return the addresses of a host name, or None if the resolver does not answer in time."""
+    answers: list[tuple[str, ...]] = []
+
+    def ask() -> None:
+        try:
+            found = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
+        except (OSError, ValueError):
+            found = []
+        answers.append(tuple(dict.fromkeys(str(it[4][0]) for it in found))[:MAX_HOSTS])
+
+    (thread := threading.Thread(target=ask, daemon=True)).start()
+    thread.join(LOOKUP_S)
+    return next(iter(answers), None)
 
 
 def _connect(pid: int, user: User, address: Address, host: str) -> int | None:

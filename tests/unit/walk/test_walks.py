@@ -14,7 +14,7 @@ import pytest
 from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.core.codec import Malformed
-from engine.server.inspection_walks import run_walks
+from engine.server.machine_walks import run_walks
 from engine.topology.health import Availability
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind
@@ -103,13 +103,14 @@ def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(
     machine.status, run = status, machine.directory / "run"
     run.chmod(0o700)
     lines = list(walk_lines(machine.walk()))
-    assert lines[:3] == [
+    assert lines[:4] == [
         f"a.test is down (HTTP {status})",
+        "  ✓ DNS: 192.0.2.1",
         "  ✓ proxy",
         f"  ✗ proxy → {run}/app.sock: permission denied",
     ]
-    assert lines[3].startswith(f"Cause (confirmed): proxy runs as nobody and cannot enter {run} (")
-    subprocess.run(lines[4].removeprefix("Next: "), shell=True, check=True)
+    assert lines[4].startswith(f"Cause (confirmed): proxy runs as nobody and cannot enter {run} (")
+    subprocess.run(lines[5].removeprefix("Next: "), shell=True, check=True)
     machine.status = 401
     assert machine.walk().state is Availability.UNKNOWN
 

@@ -1,0 +1,144 @@
+"""Runs the walks of a monitored machine while something fails, and reports their causes as findings."""
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, RequestChain
+from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
+from engine.checks.sites.catalogue import WALK_CHECKS
+from engine.checks.sites.settings import SiteConfig
+from engine.server.machine_walks import run_walks
+from engine.server.walked_services import walk_inputs
+from engine.topology.health import Availability
+from engine.topology.model import SystemMap
+from engine.topology.proxy.model import Address
+from engine.walk.model import Walk, WalkedService
+from engine.walk.printing import walk_lines
+
+MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
+TIME_LIMIT_S = 10.0
+
+
+class MachineState(NamedTuple):
+    """What a walk starts from."""
+
+    report: CheckReport
+    services: Sequence[WalkedService]
+    collectors: Sequence[Collector]
+
+
+class WalkCollector(Collector):
+    """Walks when the symptoms change, and ever less often while they stay the same."""
+
+    name = "walks"
+    checks = tuple(it.id for it in WALK_CHECKS)
+    interval_s, deep_interval_s, timeout_s = 2.0, 0.5, 60.0
+
+    def __init__(self, state: Callable[[], MachineState], settings: Sequence[SiteConfig]) -> None:
+        """Create the collector. ``state`` is called only in the event loop."""
+        self._read_state, self._settings = state, settings
+        self._state: MachineState | None = None
+        self._result = CollectorResult(walked_ms=0)
+        self._symptoms: object = None
+        self._changed_ms = self._ended_ms = 0
+        self._missed: set[object] = set()
+        self._reached = dict[Address, float]()
+        self._turn = threading.Lock()
+
+    def prepare(self) -> None:
+        """Take the current state of the machine."""
+        self._state = self._read_state()
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Walk if that is due, and return the results of the last walks."""
+        state, now_ms = self._state, context.now_ms
+        if state is None:
+            return self._result
+        # A site that has never worked is no news, and nobody waits for its cause.
+        sites = tuple(it for it in state.report.sites if it.has_worked)
+        down = [(it.name, it.detail) for it in sites if it.state is Availability.DOWN]
+        critical = [it for it in state.report.findings if it.severity is FindingSeverity.CRITICAL]
+        if not (context.deep or down or any(it.chain for it in critical)):
+            self._result, self._symptoms = CollectorResult(walked_ms=self._result.walked_ms), None
+            return self._result
+        symptoms = (
+            {(it.name, it.state, it.detail) for it in sites},
+            {it.identity for it in critical if it.check not in self.checks},
+            {it.name: it.pids for it in state.services if not it.is_job},
+            context.event_marker,
+        )
+        limit_ms = MAX_GAP_WITH_CAUSE_MS if self._result.findings else MAX_GAP_MS
+        gap_ms = min(limit_ms, max(REPEAT_MS, (now_ms - self._changed_ms) // 6))
+        if symptoms != self._symptoms or self._missed:
+            gap_ms = MIN_GAP_MS
+        if not 0 <= now_ms - self._ended_ms < gap_ms:
+            self._changed_ms = self._changed_ms if symptoms == self._symptoms else now_ms
+            self._symptoms = symptoms
+            report = replace(state.report, sites=sites)
+            began_s = time.monotonic()
+            walks = self._walk("", state._replace(report=report))
+            took_ms = round(1_000 * (time.monotonic() - began_s))
+            self._ended_ms = now_ms + took_ms
+            self._result = self._result_of(walks, report.system_map or SystemMap(), now_ms)
+        return self._result
+
+    def walk_now(self, target: str) -> list[Walk]:
+        """Return the walk of ``target``, or all that find a problem. Any thread may call this method.
+
+        Raises:
+            Malformed: ``target`` is no site and no service of this machine.
+        """
+        return self._walk(target, self._state) if self._state is not None else []
+
+    def _walk(self, target: str, state: MachineState) -> list[Walk]:
+        with self._turn:
+            services, requests = walk_inputs(state.services, state.report, state.collectors)
+            inputs = (services, state.report, self._settings, requests, self._reached)
+            return list(run_walks(target, *inputs, TIME_LIMIT_S))
+
+    def _result_of(
+        self, walks: Iterable[Walk], system_map: SystemMap, now_ms: int
+    ) -> CollectorResult:
+        down = [it for it in walks if it.state is Availability.DOWN]
+        chains = [_chain(it, system_map) for it in down]
+        found: dict[object, CheckFinding] = {}
+        for it in _findings(down, chains):
+            first = found.get(it.identity, it)
+            affected = tuple(dict.fromkeys((*first.affected, *it.affected)))
+            found[it.identity] = replace(first, affected=affected)
+        # One walk may miss a cause, because the line that leads to it was logged late.
+        missed = {it.identity: it for it in self._result.findings if it.identity not in found}
+        kept = {key: it for key, it in missed.items() if down and key not in self._missed}
+        self._missed = set(kept)
+        findings = (*found.values(), *kept.values())
+        return CollectorResult(findings, chains=tuple(chains), walked_ms=now_ms)
+
+
+def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:
+    lines = tuple(walk_lines(walk))
+    if not walk.is_site:
+        return RequestChain("", (walk.target,), lines)
+    callees = (name for it in system_map.sites if it.name == walk.target for name in it.callees)
+    return RequestChain(walk.target, tuple(callees), lines)
+
+
+def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator[CheckFinding]:
+    for walk, chain in zip(walks, chains, strict=True):
+        cause = walk.cause
+        if cause is not None and cause.is_confirmed and cause.check in WalkCollector.checks:
+            service, *callers = cause.services
+            affected = dict.fromkeys((*callers, *chain.services[:1] * (len(chain.services) == 1)))
+            yield CheckFinding(
+                check=cause.check,
+                severity=FindingSeverity.CRITICAL,
+                object=cause.object,
+                summary=cause.summary,
+                next_command=cause.next_command,
+                service=service,
+                affected=tuple(it for it in affected if it != service),
+                chain=chain.lines,
+            )

@@ -1,0 +1,461 @@
+"""Asks a failing hop why it fails, and tests what its errors mention. No I/O."""
+
+import errno
+import os
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.checks.evidence.model import ProcessState
+from engine.checks.model import CheckedObject
+from engine.checks.sites.catalogue import LOST_LISTENER
+from engine.core.net.host_names import is_address
+from engine.telemetry.log_redaction import redact_example
+from engine.topology.proxy.model import Address
+from engine.walk import waits
+from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
+from engine.walk.errors import (
+    LoggedError,
+    decisive_error,
+    errors_in,
+    names_address,
+    quoted,
+    without_callees,
+)
+from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
+from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
+from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
+
+MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
+_RELAYED = re.compile(r"in stderr|AH01071")
+
+
+class Symptom(NamedTuple):
+    """The failure that a walk explains."""
+
+    is_failing: bool
+    """False if no request is known to fail. Only a new problem that a test shows is then a cause."""
+    is_timeout: bool = False
+    lines: Mapping[str, Sequence[str]] = {}
+    """By service, the lines that were logged during the walk's own request."""
+    processes: Mapping[str, Sequence[ProcessState]] = {}
+    span_s: float = 0
+    """The lines of this many last seconds belong to the visitors' failed requests."""
+
+
+class Inquiry:
+    """Collects the steps of one walk. It asks each service at most once."""
+
+    def __init__(
+        self, services: Mapping[str, WalkedService], system: System, symptom: Symptom
+    ) -> None:
+        """Prepare an inquiry without steps."""
+        self._services, self._system, self._symptom = services, system, symptom
+        self._asked: dict[str, Cause | None] = {}
+        self._connections: dict[tuple[str, Address], int | None] = {}
+        self.steps: list[Step] = []
+
+    def ask(
+        self, name: str, directory: str = "", proxy: str = "", *, tests_calls: bool = True
+    ) -> Cause | None:
+        """Ask a service why it fails. It serves the files in ``directory``, behind ``proxy``."""
+        service = self._services.get(name)
+        if service is not None and name not in self._asked:
+            self._asked[name] = None
+            if service.is_running:
+                causes = self._causes(service, directory, proxy, tests_calls=tests_calls)
+                self._asked[name] = self._first_confirmed(causes)
+            else:
+                self._asked[name] = self._why_not_running(service)
+        return self._asked.get(name)
+
+    def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
+        """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""
+        suspect = None
+        for cause in filter(None, causes):
+            if cause.is_confirmed and (self._symptom.is_failing or cause.is_new):
+                return cause
+            suspect = suspect or suspected(cause)
+        return suspect if self._symptom.is_failing else None
+
+    def _causes(
+        self, service: WalkedService, directory: str, proxy: str, *, tests_calls: bool
+    ) -> Iterator[Cause | None]:
+        """Yield what each test of a running service finds, the most direct evidence first."""
+        name, symptom = service.name, self._symptom
+        processes = symptom.processes.get(name) or self._system.processes(name)
+        if cause := waits.suspension(name, processes):
+            self.steps.append(Step(f"{name} is suspended", StepResult.FAILED))
+            yield cause
+        if symptom.is_timeout:
+            yield from self._awaited(service, processes)
+        own, earlier = self._errors(name, proxy)
+        if not own:
+            self.steps.append(Step(f"{name} is running", StepResult.PASSED))
+        for error in (*own, *earlier)[:MAX_ERRORS]:
+            is_first = symptom.is_failing and error in own[:1]
+            cause = self._test_error(service, error, "logs", is_first=is_first)
+            yield cause if cause and (error in own or cause.is_confirmed) else None
+        yield from self._own_listeners(service)
+        for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():
+            cause = self._test_call(name, address)
+            # A logged error says more than an address that may be an unused setting.
+            yield cause if cause and (cause.services or not own) else None
+        if not symptom.is_failing:
+            return
+        for cause in service.known_causes[:1]:
+            self.steps.append(Step(f"{name}: {cause.check}", StepResult.FAILED))
+            yield replace(cause, check="")
+        if symptom.is_timeout:
+            yield waits.own_wait(name, processes)
+        if own or proxy or directory:
+            yield unproven_cause(service, next(iter(own), None), self._system, directory)
+
+    def _errors(self, name: str, proxy: str) -> tuple[list[LoggedError], list[LoggedError]]:
+        """Return the errors that a service logged during the failure, and its other recent ones."""
+        symptom = self._symptom
+        relayed = (it for it in self._system.recent_lines(proxy) if _RELAYED.search(it.text))
+        recent = (*self._system.recent_lines(name), *(relayed if proxy else ()))
+        lines = [
+            *symptom.lines.get(name, ()),
+            *filter(_RELAYED.search, symptom.lines.get(proxy, ())),
+        ]
+        during = [it.text for it in recent if it.age_s <= symptom.span_s and symptom.span_s]
+        own = [*errors_in(lines), *(it for it in errors_in(during) if not it.is_visitors)]
+        seen = {it.key for it in own}
+        # The newest errors are the likeliest to belong to the current failure.
+        spans = ([it.text for it in recent if it.age_s <= span_s] for span_s in (10, 60, 3_600))
+        others = {it.key: it for span in spans for it in errors_in(span) if it.key not in seen}
+        is_testable = (it for it in others.values() if it.paths or it.addresses or it.is_unresolved)
+        return own, [it for it in is_testable if not it.is_visitors]
+
+    def _test_error(
+        self, service: WalkedService, error: LoggedError, verb: str, *, is_first: bool
+    ) -> Cause | None:
+        """Test what an error mentions. Any error but the decisive one may be an old, harmless one."""
+        mark = len(self.steps)
+        self.steps.append(Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error)))
+        cause = self._test_mentions(service, error)
+        if is_first:
+            return cause
+        if cause is None or not (cause.is_new or self._symptom.is_failing):
+            del self.steps[mark:]
+        return _unless_old(cause)
+
+    def _own_listeners(self, service: WalkedService) -> Iterator[Cause | None]:
+        for address in service.called_at[:MAX_LISTENERS]:
+            is_broken = self._system.seems_broken(service.name, address)
+            # The service may rightly have no access to its own socket.
+            if is_broken and self._system.connect(service.name, address) not in (
+                0,
+                None,
+                errno.EACCES,
+            ):
+                self.connect(service.name, address)
+                yield _unless_old(self.why_unreachable(service.name, address))
+
+    def _test_call(self, name: str, address: Address) -> Cause | None:
+        """Test a dependency that no error mentions."""
+        is_tested = self._symptom.is_failing and is_local(address)
+        if (is_tested or self._system.seems_broken(name, address)) and self.connect(name, address):
+            return _unless_old(self.why_unreachable(name, address))
+        # An asynchronous server waits for no single socket, so each callee is asked.
+        callees = (it for it in self.listening_at(address) if it.is_running)
+        return _unless_old(next(filter(None, (self.ask(it.name) for it in callees)), None))
+
+    def _awaited(
+        self, service: WalkedService, processes: Sequence[ProcessState]
+    ) -> Iterator[Cause | None]:
+        """Yield the lock or the server for which a service waits."""
+        name, title = service.name, f"{service.name} does not answer"
+        if lock := self._system.awaited_lock([it.pid for it in processes]):
+            self.steps.append(Step(title, StepResult.FAILED, f"it waits for a lock on {lock[0]}"))
+            yield waits.lock_cause(name, *lock)
+        for address in waits.connecting_to(processes)[:2]:
+            if self.connect(name, address):
+                yield self.why_unreachable(name, address)
+        if awaited := waits.awaited_peer(processes):
+            peer, target = awaited[0], awaited[0].service or awaited[0].address
+            detail = f"{awaited[1]} of {len(waits.workers_of(processes))} workers wait for {target}"
+            self.steps.append(Step(title, StepResult.FAILED, detail))
+            if (server := parsed(peer.address)) is not None and self.connect(name, server):
+                yield self.why_unreachable(name, server)
+            yield self.ask(peer.service) or (None if server is None else self.ask_holder(server))
+            subject = CheckedObject("service" if peer.service else "address", target)
+            yield Cause(False, subject, f"{title}, because {detail}.", services=(name,))
+
+    def connect(self, caller: str, address: Address) -> int | None:
+        """Connect as ``caller`` once, and return 0, the error number, or None if that is not possible."""
+        if (caller, address) not in self._connections:
+            self._connections[caller, address] = self._system.connect(caller, address)
+        number, name = self._connections[caller, address], f"{caller} → {shown(address)}"
+        if number is None:
+            step = Step(name, StepResult.UNKNOWN, "not tested")
+        elif number:
+            step = Step(name, StepResult.FAILED, os.strerror(number).lower())
+        else:
+            step = Step(name, StepResult.PASSED)
+        if step not in self.steps:
+            self.steps.append(step)
+        return number
+
+    def listening_at(self, address: Address) -> list[WalkedService]:
+        """Return the services that listen on an address, or that last did."""
+        services = self._services.values()
+        return [it for it in services if any(is_same(address, at) for at in it.listeners)]
+
+    def why_unreachable(self, caller: str, address: Address) -> Cause | None:
+        """Explain a connection that has failed."""
+        number, name = self._connections.get((caller, address)), shown(address)
+        servers = self.listening_at(address)
+        involved = tuple(dict.fromkeys((*(it.name for it in servers[:1]), caller)))
+        if address.path and number == errno.EACCES:
+            test = self._system.test_path(caller, address.path, writes=True)
+            if test is not None and test.problem is not None:
+                # A link may lead to any file, and a container's path is another one on the host.
+                is_on_route = f"{address.path}/".removeprefix("/var").startswith(
+                    f"{test.path}/".removeprefix("/var")
+                )
+                is_safe = is_on_route and not self._services[caller].is_container
+                cause = path_cause(caller, test, is_tied=True, is_socket=is_safe)
+                return replace(cause, services=involved)
+        if not address.path and (rule := self._system.firewall(caller, address)):
+            # A rule may be meant to keep a service from another machine.
+            is_new = bool(servers) or (is_local(address) and self._is_held(caller, address))
+            return replace(rule, services=involved, is_new=is_new)
+        subject = CheckedObject("path" if address.path else "address", name)
+        for server in servers:
+            if number == errno.ENOENT and server.is_running:
+                summary = f"{server.name} listens on {name}, but that file no longer exists."
+                restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
+                return Cause(True, subject, summary, restart, involved, True, LOST_LISTENER.id)
+            summary = f"{server.name} should listen on {name}, but accepts no connection."
+            return self.ask(server.name) or Cause(False, subject, summary, services=involved)
+        if not is_local(address):
+            summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
+            return Cause(True, subject, summary, services=involved)
+        return self._why_nothing_listens(address, subject)
+
+    def _is_held(self, caller: str, address: Address) -> bool:
+        return self._system.holder(caller, address.port) is not None
+
+    def _why_nothing_listens(self, address: Address, subject: CheckedObject) -> Cause:
+        summary = f"Nothing listens on {subject.name}."
+        if cause := self.ask_owner(address):
+            return replace(cause, summary=f"{summary} {cause.summary}")
+        services = [it for it in self._services.values() if not it.is_job]
+        failed = [it.name for it in services if not (it.is_running or it.was_stopped)]
+        if len(failed) == 1 and (cause := self.ask(failed[0])):
+            return replace(cause, is_confirmed=False, summary=f"{summary} {cause.summary}")
+        if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
+            summary += f" Not running: {', '.join(stopped)}."
+        called = {at for it in services for at in it.calls}
+        label = address.path or self._system.port_name(address.port)
+        idle = [
+            (it.name, at)
+            for it in services
+            if not any(is_same(at, to) for at in it.listeners for to in called)
+            for at in [at for at in it.listeners if bool(at.path) == bool(address.path)][:1]
+            if at.port not in WEB_PORTS
+        ]
+        # The server that has moved has a similar name or a nearby port.
+        idle.sort(key=lambda it: (_stem(it[0]) not in label, abs(it[1].port - address.port)))
+        if idle and self._symptom.is_failing:
+            listed = ", ".join(f"{name} on {shown(at)}" for name, at in idle[:3])
+            changes = newest_changes(idle[0][0], self._system.changed_files(idle[0][0]))
+            summary += f" Listening without a known caller: {listed}. {changes}".rstrip()
+        return Cause(False, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
+
+    def ask_holder(self, address: Address) -> Cause | None:
+        """Look at a process that listens on a local port, and belongs to no service."""
+        holder = self._system.holder("", address.port) if is_local(address) else None
+        if holder is None or not holder.is_suspended:
+            return None
+        self.steps.append(Step(f"{holder.name} is suspended", StepResult.FAILED))
+        summary = (
+            f"{holder.name} (process {holder.pid}) listens on {address}, "
+            "and is suspended by a stop signal."
+        )
+        subject = CheckedObject("address", str(address))
+        return Cause(True, subject, summary, f"kill -CONT {holder.pid}", is_new=True)
+
+    def ask_owner(self, address: Address) -> Cause | None:
+        """Ask the service that is not running although it should listen on ``address``."""
+        services = self._services.values()
+        # A service that was stopped on purpose may have been replaced by the one that listens.
+        is_replaced = any(it.is_running for it in self.listening_at(address))
+        down = (it for it in services if not (it.is_running or it.is_job))
+        stopped = [it.name for it in down if not (is_replaced and it.was_stopped)][:MAX_STOPPED]
+        for name in stopped:
+            lines = self._system.last_lines(name)
+            own = (it for it in lines if re.search(r"(?i)listen|in use|already running", it))
+            text = "\n".join((without_callees(self._system.definition(name)), *own))
+            if names_address(text, address) and (cause := self.ask(name)):
+                return cause
+        idle = [it for it in services if it.is_running and not (it.listeners or it.is_job)]
+        for service in idle[:MAX_STOPPED] if not self.listening_at(address) else ():
+            # A server may keep trying to listen, or be started again and again.
+            errors = errors_in(self._system.last_lines(service.name))
+            for error in (it for it in errors if it.number == errno.EADDRINUSE):
+                if any(is_same(address, it) for it in error.addresses):
+                    return self._test_error(service, error, "logged", is_first=True)
+        # A convention, such as a well-known port, is no proof.
+        label = address.path or self._system.port_name(address.port)
+        named = (it for it in stopped if _stem(it) in label)
+        return suspected(next(filter(None, map(self.ask, named)), None))
+
+    def _why_not_running(self, service: WalkedService) -> Cause:
+        name, subject = service.name, CheckedObject("service", service.name)
+        reason = "it was stopped" if service.was_stopped else service.exit
+        self.steps.append(Step(f"{name} is not running", StepResult.FAILED, reason))
+        if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
+            summary = f"{name} was killed ({reason})."
+            return Cause(True, subject, summary, service.log_command, (name,), True)
+        invalid = decisive_error(self._system.test_configuration(name))
+        if service.was_stopped:
+            start = shlex.join(("systemctl", "start", service.unit)) if service.unit else ""
+            note = f" Its configuration test fails: {quoted(invalid)}." if invalid else ""
+            return Cause(
+                True, subject, f"{name} was stopped.{note}", "" if note else start, (name,)
+            )
+        errors = [invalid] if invalid else errors_in(self._system.last_lines(name))[:MAX_ERRORS]
+        verb = "fails its configuration test" if invalid else "logged"
+        tested = (self._test_error(service, it, verb, is_first=it is errors[0]) for it in errors)
+        cause = max(filter(None, tested), key=lambda it: it.is_confirmed, default=None)
+        error = next(iter(errors), None)
+        source = blamed_file(name, error, self._system) if error is not None else None
+        if cause is not None and cause.is_confirmed:
+            if source is not None and source.path != cause.object.name:
+                note = f" The error is in {source.path} ({source.attributes})."
+                cause = replace(cause, summary=cause.summary + note)
+            return cause
+        if invalid is not None and source is not None:
+            summary = f"{name} cannot start, because {source.path} ({source.attributes}) is invalid: {quoted(invalid)}."
+            return Cause(
+                True,
+                CheckedObject("path", source.path),
+                summary,
+                service.log_command,
+                (name,),
+                True,
+            )
+        summary = f"{name} has exited ({reason}), and no error was found in its log."
+        suspect = unproven_cause(service, error, self._system)
+        if error is None and suspect is not None:
+            return replace(suspect, summary=f"{summary} {suspect.summary}")
+        return cause or suspect or Cause(False, subject, summary, service.log_command, (name,))
+
+    def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        name = service.name
+        if error.number == errno.EADDRINUSE:
+            return self._port_holder(service, error)
+        if error.is_unresolved:
+            return self._test_names(service, error)
+        sockets = (Address(path=it) for it in error.paths if "sock" in it or ".s.PGSQL." in it)
+        is_absent = error.number in (errno.ECONNREFUSED, errno.ENOENT)
+        used = (*service.calls, *(at for it in self._services.values() for at in it.listeners))
+        for mentioned in (*error.addresses, *sockets):
+            # The log only selects among the addresses that the system is known to use.
+            address = next((it for it in used if is_same(it, mentioned)), None)
+            if address is not None and address not in service.listeners:
+                if self.connect(name, address):
+                    return self.why_unreachable(name, address)
+                callees = (self.ask(it.name) for it in self.listening_at(address))
+                cause = next(filter(None, callees), None)
+                if cause := cause or self.ask_owner(address) or self.ask_holder(address):
+                    return cause
+            elif address is None and not mentioned.path and (rule := self._rule(name, mentioned)):
+                return rule
+            elif address is None and is_local(mentioned):
+                if mentioned.path or not self._is_held(name, mentioned):
+                    subject = CheckedObject("address", shown(mentioned))
+                    if is_absent:
+                        return self._why_nothing_listens(mentioned, subject)
+                elif cause := self.ask_owner(mentioned) or self.ask_holder(mentioned):
+                    return cause
+        return self.test_paths(name, error)
+
+    def _rule(self, name: str, mentioned: Address) -> Cause | None:
+        """Evaluate the firewall for an address from a log. Nothing is sent, not even a DNS query."""
+        rule = None
+        if is_local(mentioned) or is_address(mentioned.host):
+            rule = self._system.firewall(name, mentioned)
+        return rule and replace(rule, services=(name,))
+
+    def _port_holder(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        own = {it.pid for it in self._system.processes(service.name)}
+        for address in error.addresses:
+            holder = self._system.holder(service.name, address.port)
+            if holder is not None and holder.pid not in own:
+                summary = (
+                    f"{service.name} cannot listen on port {address.port}, because {holder.name} "
+                    f"(process {holder.pid}) holds it."
+                )
+                subject, command = (
+                    CheckedObject("address", f":{address.port}"),
+                    f"ps -fp {holder.pid}",
+                )
+                is_new = not service.is_running or not service.listeners
+                return Cause(
+                    True, subject, summary, command, (service.name,), is_new, LOST_LISTENER.id
+                )
+        return None
+
+    def _test_names(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        """Resolve the host names that both an error and the service's settings have."""
+        hosts = dict.fromkeys(it.host for it in service.calls if not is_local(it))
+        named = [it for it in hosts if it in error.line.lower() and not is_address(it)]
+        for host in named[:2]:
+            found, step = (
+                self._system.resolve(service.name, host),
+                f"{service.name} resolves {host}",
+            )
+            if found:
+                self.steps.append(Step(step, StepResult.PASSED))
+            elif found is not None:
+                self.steps.append(Step(step, StepResult.FAILED, "no address"))
+                summary = f"{service.name} cannot resolve {host}."
+                command = shlex.join(("getent", "ahosts", host))
+                return Cause(True, CheckedObject("host", host), summary, command, (service.name,))
+        return None
+
+    def test_paths(self, name: str, error: LoggedError) -> Cause | None:
+        """Test the paths that an error mentions, as the service's user."""
+        expected = EXPECTED_PROBLEMS.get(error.number, ())
+        suspect = None
+        # The file in which an error arose was readable, and need not be writable.
+        for path in (it for it in error.paths if it != error.source or not error.number):
+            writes = bool(expected) and error.number != errno.ENOENT
+            test = self._system.test_path(name, path, writes=writes)
+            if test is None:
+                continue
+            step = f"{name} → {redact_example(path)}"
+            if test.problem in expected or (not expected and test.problem is PathProblem.NOT_READ):
+                self.steps.append(Step(step, StepResult.FAILED, str(test.problem)))
+                test = test._replace(
+                    path=test.path if test.attributes else redact_example(test.path)
+                )
+                # If not even its first directory exists, the path may be that of a URL.
+                is_absent = test.problem is PathProblem.MISSING and test.path.count("/") == 1
+                if not (
+                    is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
+                ):
+                    # A denied read may come from a sandbox, while the file is rightly read-only.
+                    is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write
+                    return path_cause(name, test, is_tied=bool(expected) and not is_guess)
+                suspect = suspect or path_cause(name, test, is_tied=False)
+            if test.problem is None and expected:
+                self.steps.append(Step(step, StepResult.PASSED, "accessible"))
+        return suspect
+
+
+def _stem(name: str) -> str:
+    return name.partition("@")[0].removesuffix("-server")
+
+
+def _unless_old(cause: Cause | None) -> Cause | None:
+    """Keep the confirmation of a problem that nothing ties to the failing request only if it is new."""
+    return cause if cause is None or cause.is_new else suspected(cause)

@@ -1,0 +1,91 @@
+"""Finds the files of a service that have changed lately. No link is followed, and no file is opened."""
+
+import heapq
+import os
+import re
+import stat
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from engine.checks.datastores.read.processes import path_in_root
+from engine.walk.model import ChangedFile
+from engine.walk.read.paths import attributes_of, time_ago
+
+MAX_ENTRIES, MAX_CHANGED, RECENT_S, SEARCH_S = 100_000, 8, 86_400, 1.0
+_NOT_SEARCHED = frozenset(
+    {".git", "__pycache__", "cache", "log", "logs", "tmp", "temp", "sessions"}
+)
+_WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$")
+_SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?:/\w+)?|s?bin|lib)")
+_PACKAGE_LISTS = Path("/var/lib/dpkg/info")
+
+
+def directories_named(names: Iterable[str]) -> Iterator[str]:
+    """Yield the directories in which packages with these names keep their settings and code."""
+    bare = [it.partition("@")[0] for it in names]
+    stems = (
+        it for name in bare for it in (name, *re.findall(r"^[a-z]+\d?(?![\d.])|^[a-z]+", name))
+    )
+    for stem in dict.fromkeys(it for it in stems if re.fullmatch(r"\w[\w.-]+", it)):
+        yield from (f"{it}/{stem}" for it in ("/etc", "/usr/lib", "/usr/share", "/opt", "/srv"))
+
+
+def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
+    """Return the files below some directories of process ``pid`` that changed last."""
+    root, now_s = f"/proc/{pid}/root", time.time()
+    pending: list[str] = []
+    for directory in directories:
+        with suppress(OSError):
+            if directory.startswith("/") and not _SHARED.fullmatch(directory.rstrip("/")):
+                pending.append(path_in_root(pid, directory))
+    found = _recent_entries(list(dict.fromkeys(pending)), now_s - RECENT_S)
+    changed: list[ChangedFile] = []
+    for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
+        shown, age_s = path.removeprefix(root), max(0, now_s - status.st_ctime)
+        if not stat.S_ISDIR(status.st_mode) or status.st_ctime > status.st_mtime + 1:
+            changed.append(ChangedFile(shown, attributes_of(status), age_s))
+        elif not changed:
+            missing = _missing_from(shown) if Path(root).samefile("/") else ""
+            what = "deleted" if missing else "a file was deleted or renamed"
+            changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
+    return changed
+
+
+def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_result]:
+    """Return the recent files, and the directories that changed later than all their entries."""
+    found: dict[str, os.stat_result] = {}
+    seen, count, deadline_s = set(pending), 0, time.monotonic() + SEARCH_S
+    for folder in pending:
+        if count > MAX_ENTRIES or time.monotonic() > deadline_s:
+            break
+        with suppress(OSError), os.scandir(folder) as entries:
+            newest_s = 0.0
+            for entry in entries:
+                if (count := count + 1) > MAX_ENTRIES:
+                    break
+                status = entry.stat(follow_symlinks=False)
+                newest_s = max(newest_s, status.st_ctime)
+                if stat.S_ISDIR(status.st_mode):
+                    if entry.name not in _NOT_SEARCHED and entry.path not in seen:
+                        seen.add(entry.path)
+                        pending.append(entry.path)
+                elif status.st_ctime > since_s and not _WRITTEN.search(entry.name):
+                    found[entry.path] = status
+            if (own := Path(folder).lstat()).st_ctime > max(since_s, newest_s + 1):
+                found[folder] = own
+    return found
+
+
+def _missing_from(directory: str) -> str:
+    """Return a file that a Debian package has installed in ``directory``, and that is gone."""
+    prefix, deadline_s = f"\n{directory}/".encode(), time.monotonic() + SEARCH_S
+    for listing in _PACKAGE_LISTS.glob("*.list"):
+        with suppress(OSError):
+            if time.monotonic() < deadline_s and prefix in (text := listing.read_bytes()):
+                names = re.findall(re.escape(prefix) + rb"([^/\n]+)(?=\n)", text)
+                paths = (f"{directory}/{os.fsdecode(it)}" for it in names)
+                if missing := next((it for it in paths if not os.path.lexists(it)), ""):
+                    return missing
+    return ""

@@ -1,0 +1,54 @@
+"""Finds the process that holds a port or the lock of a file."""
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from engine.checks.datastores.read.processes import MAX_DESCRIPTORS, MAX_TCP_ROWS, socket_inodes
+from engine.checks.host.read import proc
+from engine.core.procfs.read import read_process_stat, read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
+from engine.telemetry.log_redaction import redact_example
+from engine.walk.model import Process
+
+_LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
+
+
+def _process(pid: int) -> Process | None:
+    found = read_process_stat(pid)
+    if found is None:
+        return None
+    return Process(pid, redact_example(found.name), found.state.upper() == "T")
+
+
+def port_holder(network_pid: int, port: int) -> Process | None:
+    """Return the process that listens on a port in the network of process ``network_pid``."""
+    rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
+    inodes = {it.inode for it in rows if it.local_port == port}
+    pids = map(int, proc.entries("/proc", proc.MAX_PROCESSES) if inodes else ())
+    return next((_process(it) for it in pids if inodes & socket_inodes(it)), None)
+
+
+def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:
+    """Return a file whose lock one of ``pids`` waits for, and the other process that holds it.
+
+    Workers that take turns at a lock of their own are no problem.
+    """
+    rows = _LOCK.findall(proc.read("/proc/locks"))
+    owners = {number: int(pid) for number, is_waiting, pid, _ in rows if not is_waiting}
+    for number, is_waiting, pid, inode in rows:
+        if is_waiting and int(pid) in pids and owners.get(number, int(pid)) not in pids:
+            holder, path = _process(owners[number]), _open_path(int(pid), int(inode))
+            if holder is not None and path:
+                return redact_example(path), holder
+    return None
+
+
+def _open_path(pid: int, inode: int) -> str:
+    for number in proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS):
+        with suppress(OSError):
+            link = Path(f"/proc/{pid}/fd/{number}")
+            if link.stat().st_ino == inode:
+                return str(link.readlink())
+    return ""

@@ -1,0 +1,61 @@
+"""Names a suspect from a service's error and its recently changed files, if no test has failed. No I/O."""
+
+import posixpath
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject
+from engine.walk.errors import LoggedError, quoted
+from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, WalkedService
+from engine.walk.paths import path_cause
+
+MAX_NAMED = 2
+_UNREADABLE = (PathProblem.NOT_READ, PathProblem.NOT_ENTERED)
+
+
+def suspected(cause: Cause | None) -> Cause | None:
+    """Return ``cause`` without its confirmation."""
+    return cause and replace(cause, is_confirmed=False)
+
+
+def unproven_cause(
+    service: WalkedService, error: LoggedError | None, system: System, directory: str = ""
+) -> Cause | None:
+    """Return a recently changed file of a failing service, or else its error, as the suspect."""
+    name = service.name
+    named = (error.source, *error.paths) if error is not None else ()
+    near = (posixpath.dirname(it) for it in named if it)
+    changed = system.changed_files(name, list(filter(None, (directory, *near))))
+    for file in changed:
+        test = None if file.is_missing else system.test_path(name, file.path, writes=False)
+        if test is not None and test.problem in _UNREADABLE and test.age_s < NEW_S:
+            return path_cause(name, test, is_tied=False)
+    summary = f"{name} reports {quoted(error)}." if error is not None else ""
+    subject = CheckedObject("service", name)
+    if error is not None and (source := blamed_file(name, error, system)):
+        subject = CheckedObject("path", source.path)
+        summary += f" The error is in {source.path} ({source.attributes})."
+        changed = [it for it in changed if it.age_s < source.age_s and it.path != source.path]
+    summary = " ".join(filter(None, (summary, newest_changes(name, changed))))
+    return Cause(False, subject, summary, service.log_command, (name,)) if summary else None
+
+
+def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | None:
+    """Return the file in which an error arose, if it has just changed or cannot be parsed."""
+    test = system.test_path(name, error.source, writes=False) if error.source else None
+    if test is None or not test.attributes:
+        return None
+    is_named = error.source in error.paths or "syntax" in error.line.lower()
+    is_blamed = is_named or test.age_s < NEW_S
+    return ChangedFile(test.path, test.attributes, test.age_s) if is_blamed else None
+
+
+def newest_changes(name: str, changed: Sequence[ChangedFile]) -> str:
+    """Return a sentence on the last change to a service's files, or an empty string."""
+    if not changed:
+        return ""
+    together = [it for it in changed if it.age_s < changed[0].age_s + 5]
+    files = ", ".join(f"{it.path} ({it.attributes})" for it in together[:MAX_NAMED])
+    others = " and others" if len(together) > MAX_NAMED else ""
+    return f"The newest change among the files of {name} is {files}{others}."

@@ -1,0 +1,46 @@
+"""Finds the routes of a site whose visitors' requests fail. They are never requested again. No I/O."""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+
+from engine.checks.traffic.request_samples import LoggedRequest
+from engine.checks.traffic.routes import without_site
+from engine.walk.model import FailedVisits
+
+RECENT_MS, MIN_FAILURES = 120_000, 3
+
+
+def failed_visits(
+    requests: Iterable[LoggedRequest], now_ms: int, working: Collection[str] = ()
+) -> FailedVisits | None:
+    """Return the recent failures that no success of their route has followed.
+
+    ``working`` holds the routes that a probe has just been served. If visits to one of them have
+    failed together with the others, that outage is over.
+    """
+    failures, served = defaultdict[str, list[LoggedRequest]](list), set[str]()
+    for it in sorted(requests, key=lambda it: (it.sample.at_ms, it.sample.number)):
+        route = without_site(it.sample.route)
+        if it.sample.is_failed:
+            failures[route].append(it)
+        elif it.sample.status < 400:
+            served.add(route)
+            failures.pop(route, None)
+    over_ms = max(
+        (it.sample.at_ms for route in working for it in failures.pop(route, ())), default=0
+    )
+    since_ms = max(now_ms - RECENT_MS, over_ms + 1_000)
+    current = {route: it for route, it in failures.items() if it[-1].sample.at_ms > since_ms}
+    if not current:
+        return None
+    route = max(current, key=lambda it: (it in served, len(current[it])))
+    last = current[route][-MIN_FAILURES:]
+    began_ms = min(it.sample.at_ms - max(0, it.sample.duration_ms) for it in last)
+    return FailedVisits(
+        total=sum(map(len, current.values())),
+        route=route,
+        status=Counter(it.sample.status for it in last).most_common(1)[0][0],
+        age_s=max(0, now_ms - began_ms) / 1_000,
+        services=tuple(dict.fromkeys(filter(None, (it.upstream_service for it in last)))),
+        is_outage=sum(len(it) for name, it in current.items() if name in served) >= MIN_FAILURES,
+    )
