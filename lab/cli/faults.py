@@ -19,6 +19,7 @@ from engine.cli import CommandError
 from engine.core.io.files import replace_file
 from engine.core.process.parent_watch import die_with_parent_hook
 from lab.cli.scorecard import CACHE_VARIABLE
+from lab.faults.live_scoring import LiveScore, describe_live, live_totals, score_live
 from lab.faults.scoring import (
     Attempt,
     Baseline,
@@ -43,8 +44,25 @@ _MESSAGES: msgspec.json.Decoder[Baseline | Attempt] = msgspec.json.Decoder(Basel
 class ScoredFault(msgspec.Struct, frozen=True):
     """A fault that failed visits, with the output of ``inspect`` and its score."""
 
-    score: Score
+    score: Score | None
+    """None if the product fixed the fault before ``inspect`` ended."""
     attempt: Attempt
+    live: LiveScore | None = None
+
+    @property
+    def line(self) -> str:
+        """The fault and its scores as one line."""
+        scores = [f"live: {describe_live(self.live)}"] if self.live else []
+        if self.score:
+            scores.append(("inspect: " if self.live else "") + describe(self.score))
+        return f"{self.attempt.fault.label}: {'; '.join(scores)}"
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether the product stated something false or acted on an untouched service."""
+        score, live = self.score, self.live
+        is_false = score is not None and (bool(score.wrong_causes) or score.is_reported_fine)
+        return is_false or (live is not None and bool(live.wrong_causes or live.wrong_actions))
 
 
 class Results(msgspec.Struct):
@@ -55,6 +73,9 @@ class Results(msgspec.Struct):
     totals: dict[str, float] = {}
     false_alarms: list[str] = []
     healthy: Inspection | None = None
+    """The inspection with which the faults are compared."""
+    later_healthy: list[Inspection] = []
+    """The inspections after the last fault and after each further start of the fleet."""
     faults: list[ScoredFault] = []
     without_effect: list[str] = []
 
@@ -70,6 +91,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=10,
         metavar="K",
         help="score this many faults that fail visits (default: 10)",
+    )
+    add(
+        "--live",
+        action="store_true",
+        help="install Incident Commander, and also score its notifications and actions",
     )
     add(
         "--json",
@@ -98,7 +124,8 @@ def run(args: argparse.Namespace) -> int:
     path, results = args.json or directory / "faults.json", Results(fleet.name, args.seed)
     for start in range(MAX_STARTS):
         tried = [*results.without_effect, *(it.attempt.fault.label for it in results.faults)]
-        arguments = [str(args.seed), str(args.count - len(results.faults)), *tried]
+        mode = "live" if args.live else "inspect"
+        arguments = [mode, str(args.seed), str(args.count - len(results.faults)), *tried]
         with closing(_play(fleet, directory / f"start-{start + 1}", arguments)) as messages:
             for message in messages:
                 _record(results, message, fleet)
@@ -108,32 +135,42 @@ def run(args: argparse.Namespace) -> int:
         is_stuck = len(results.without_effect) + len(results.faults) == len(tried)
         if is_stuck or len(results.faults) >= args.count:
             break
-    for it in results.faults:
-        print(f"{it.attempt.fault.label}: {describe(it.score)}")
     for name, value in results.totals.items():
         print(f"{name.replace('_', ' ')}: {value}")
     print(f"critical findings on the healthy fleet: {len(results.false_alarms)}\nresults: {path}")
-    scores = [it.score for it in results.faults]
-    if results.false_alarms or any(it.wrong_causes or it.is_reported_fine for it in scores):
+    if results.false_alarms or any(it.is_failure for it in results.faults):
         return 1
-    is_inspected = all(
-        it.attempt.inspection and it.attempt.inspection.output for it in results.faults
-    )
-    return 0 if len(scores) >= args.count and is_inspected else 3
+    inspections = [results.healthy, *results.later_healthy]
+    inspections += [it.attempt.inspection for it in results.faults]
+    is_inspected = all(it.output for it in inspections if it)
+    return 0 if len(results.faults) >= args.count and is_inspected else 3
 
 
 def _record(results: Results, message: Baseline | Attempt, fleet: Fleet) -> None:
+    known, alarms = fleet.known_problems, list[str]()
     if isinstance(message, Baseline):
+        if results.healthy:
+            results.later_healthy.append(message.inspection)
         results.healthy = results.healthy or message.inspection
-        results.false_alarms = false_alarms(results.healthy, fleet.known_problems)
-    elif message.inspection and results.healthy:
-        score = score_fault(message, message.inspection, results.healthy)
-        results.faults.append(ScoredFault(score, message))
-        results.totals = totals([it.score for it in results.faults])
-        _progress(f"[{len(results.faults)}] {message.fault.label}: {describe(score)}")
+        alarms += false_alarms(message.inspection, known)
+    elif message.counts and results.healthy:
+        inspection, monitoring = message.inspection, message.monitoring
+        score = score_fault(message, inspection, results.healthy, known) if inspection else None
+        live = score_live(message, monitoring) if monitoring else None
+        results.faults.append(ScoredFault(score, message, live))
+        results.totals = totals([it.score for it in results.faults if it.score])
+        if live:
+            results.totals |= live_totals([it.live for it in results.faults if it.live])
+        print(f"[{len(results.faults)}] {results.faults[-1].line}", flush=True)
     else:
         results.without_effect.append(message.fault.label)
         _progress(f"{message.fault.label}: no lasting effect on visits")
+    if isinstance(message, Attempt) and message.monitoring:
+        alarms += message.monitoring.false_alarms
+    for alarm in alarms:
+        if alarm not in results.false_alarms:
+            results.false_alarms.append(alarm)
+            print(f"FALSE ALARM on the healthy fleet: {alarm}", flush=True)
 
 
 def _prepare(fleet: Fleet) -> Path:

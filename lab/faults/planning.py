@@ -86,15 +86,29 @@ def _file_faults(usage: Usage) -> Iterator[Fault]:
 
 
 def _address_faults(usage: Usage) -> Iterator[Fault]:
-    for address in {it.address for it in usage.connections}:
+    addresses: dict[str, list[str]] = defaultdict(list)
+    for address in sorted({it.address for it in usage.connections}):
         unit = listener_of(address, usage.listeners)
+        addresses[unit].append(address)
         actions: tuple[Action, ...]
         if port_of(address):
-            actions = ("block", "hang", "move", "occupy") if unit else ("block",)
+            actions = ("block", "move", "occupy") if unit else ("block",)
         else:
-            actions = ("forbid", "hang", "move") if unit else ()
+            actions = ("forbid", "move") if unit else ()
         for action in actions:
             yield Fault(action, "address", address, unit)
+    # A stop signal hangs every address of a unit, so these are one fault.
+    for unit, (first, *others) in addresses.items():
+        if unit:
+            yield Fault("hang", "address", first, unit, tuple(others))
+
+
+def touched_units(fault: Fault, usage: Usage) -> set[str]:
+    """Return the units whose processes, sockets or files a fault changes. A firewall rule has none."""
+    if fault.action == "block":
+        return set()
+    uses = usage.at_start | usage.during_visits
+    return {fault.unit, *(it.unit for it in uses if it.path == fault.target)}
 
 
 def corrupted(content: bytes) -> bytes:

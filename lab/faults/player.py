@@ -1,36 +1,42 @@
 """The process that runs on a fleet's server: it learns the fleet, injects faults and inspects.
 
-Usage: ``python -m lab.faults.player FLEET SEED COUNT [LABEL...]``, where each label is a fault that
-was already tried. The process prints one JSON line for each result.
+Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect`` or
+``live``, and each label is a fault that was already tried. The process prints one JSON line for each
+result.
 """
 
 import asyncio
 import subprocess
 import sys
 import time
-from collections.abc import Collection
-from contextlib import ExitStack
+from collections.abc import Collection, Generator, Iterator
+from contextlib import ExitStack, contextmanager
+from itertools import islice
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
-from lab.faults.planning import Fault, plan_faults
+from lab.faults.live import monitor
+from lab.faults.planning import Fault, plan_faults, touched_units
 from lab.faults.scoring import Attempt, Baseline, Inspection
 from lab.faults.server import NotApplicable, NotInFleet, Server
 from lab.faults.usage import Connection, FileUse, Usage
 from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
-from lab.scorecard.recording import SERVED
-from lab.scorecard.visitors import Visitors
+from lab.scorecard.responder import HarnessError, first_error
+from lab.scorecard.visitors import VISIT_TIMEOUT_S, Visitors
 
 MAX_ATTEMPTS_PER_FAULT = 10
 """Most files are not needed for a visit, so most attempts do not count."""
 START_TIMEOUT_S = 90.0
 SETTLE_S = 6.0
-"""Visits must fail for this long after a restart, so that a slow start is not taken for a fault."""
+"""How long a restarted service gets to listen or to exit, so that a slow start is not taken for a fault."""
+RECHECK_TIMEOUT_S = 3.0
+"""The timeout of a visit that only repeats or predicts a visit with the full timeout."""
 RECOVERY_S = 15.0
 INSPECT_TIMEOUT_S = 180.0
 TIMED_OUT = 124
-POLL_S = 0.5
+POLL_S = 0.25
 
 
 class FleetUnhealthy(Exception):
@@ -44,8 +50,11 @@ class Player:
         self._fleet = fleet
         self._server = server
         self._units: list[str] = []
+        """The units that listen on a socket."""
+        self._running: set[str] = set()
+        self._failed: set[str] = set()
 
-    def play(self, seed: int, count: int, tried: Collection[str]) -> None:
+    def play(self, seed: int, count: int, tried: Collection[str], *, is_live: bool) -> None:
         """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
 
         Raises:
@@ -53,20 +62,46 @@ class Player:
         """
         self._require_healthy("after the start")
         _emit(Baseline(_inspect()))
+        self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
         plan = [it for it in plan_faults(usage, seed) if it.label not in tried]
         _write(f"learned {len(plan)} possible faults in {', '.join(self._units)}")
-        for fault in plan[: count * MAX_ATTEMPTS_PER_FAULT]:
-            # The failed requests of one fault would make `inspect` report the next as critical.
-            with self._server.discarding_logs():
-                attempt = self._attempt(fault, usage)
+        candidates = iter(plan[: count * MAX_ATTEMPTS_PER_FAULT])
+        faults = self._screened(candidates, usage) if is_live else candidates
+        # Screening comes first, because the product leaves a service alone after a manual restart.
+        while batch := list(islice(faults, count)):
+            for fault in batch:
+                with self._isolated(fault, usage):
+                    attempt = self._attempt(fault, usage, is_live=is_live)
+                    _emit(attempt)
+                count -= attempt.counts
+        _emit(Baseline(_inspect()))
+
+    def _screened(self, faults: Iterator[Fault], usage: Usage) -> Iterator[Fault]:
+        """Yield the faults that fail a visit, because a start of the product takes much longer."""
+        for fault in faults:
+            with self._isolated(fault, usage), ExitStack() as undo:
+                attempt = self._inject(fault, usage, undo, RECHECK_TIMEOUT_S)
+            if attempt.failed_visits:
+                _write(f"{fault.label}: selected")
+                yield fault
+            else:
                 _emit(attempt)
-                if self._failures(RECOVERY_S) or self._server.stopped(self._units):
-                    self._server.restart(*(self._server.stopped(self._units) or self._units))
-                    self._require_healthy(f"after undoing `{fault.label}`")
-            count -= attempt.inspection is not None
-            if not count:
-                return
+
+    @contextmanager
+    def _isolated(self, fault: Fault, usage: Usage) -> Generator[None]:
+        """Restore the fleet after a fault, so that its traces neither report nor explain the next."""
+        server = self._server
+        with server.discarding_logs(usage):
+            yield
+            if stopped := self._stopped():
+                server.restart(*stopped)
+            if self._failures(RECOVERY_S):
+                server.restart(*self._units)
+                self._require_healthy(f"after undoing `{fault.label}`")
+            if stopped := self._stopped():
+                raise FleetUnhealthy(f"{stopped[0]} does not run after undoing `{fault.label}`")
+            server.reset_failures(self._running | (server.services("failed") - self._failed))
 
     def _learn(self) -> Usage:
         server = self._server
@@ -89,46 +124,88 @@ class Player:
             server.listeners(),
         )
 
-    def _attempt(self, fault: Fault, usage: Usage) -> Attempt:
+    def _attempt(self, fault: Fault, usage: Usage, *, is_live: bool) -> Attempt:
+        with ExitStack() as undo:
+
+            def inject() -> Attempt:
+                return self._inject(fault, usage, undo, VISIT_TIMEOUT_S)
+
+            if not is_live:
+                return self._inspected(inject())
+            started_at = self._server.started_at(fault.unit)
+            return asyncio.run(monitor(self._fleet, started_at, inject, self._inspected))
+
+    def _inject(self, fault: Fault, usage: Usage, undo: ExitStack, timeout_s: float) -> Attempt:
+        """Inject a fault, push the steps that undo it on ``undo``, and make every kind of visit."""
         server = self._server
-        with ExitStack() as afterwards, ExitStack() as undo:
-            try:
-                edited = server.inject(fault, usage, undo)
-            except NotApplicable:
-                return Attempt(fault)
-            if fault.kind == "address":
-                aliases = (*server.aliases(fault.target), *edited)
-                fault = msgspec.structs.replace(fault, aliases=aliases)
-            failed = {} if fault.needs_restart else self._failures(SETTLE_S if edited else 0)
-            if not failed and fault.kind == "path":
-                afterwards.callback(server.restart, fault.unit)
-                server.restart(fault.unit)
-                failed = self._failures(SETTLE_S)
-            if not failed:
-                return Attempt(fault)
-            down = set(server.stopped(self._units))
-            inspection = _inspect()
-            down.update(server.stopped(self._units), [fault.unit] if fault.action == "hang" else [])
-            if not self._failures(0):
-                return Attempt(fault)
-            return Attempt(fault, failed, tuple(sorted(down)), inspection)
+        afterwards = undo.enter_context(ExitStack())
+        try:
+            edited = server.inject(fault, usage, undo)
+        except NotApplicable:
+            return Attempt(fault)
+        if fault.kind == "address":
+            spellings = [it for to in (fault.target, *fault.aliases) for it in server.aliases(to)]
+            fault = replace(fault, aliases=(*fault.aliases, *spellings, *edited))
+        if edited:
+            self._await_start(fault.unit)
+        failed = {} if fault.needs_restart else self._visit(timeout_s)
+        if not failed and fault.kind == "path":
+            afterwards.callback(server.restart, fault.unit)
+            server.restart(fault.unit)
+            self._await_start(fault.unit)
+            # A process manager listens before its applications do.
+            if (failed := self._visit(timeout_s)) and fault.unit not in self._stopped():
+                failed = self._failures(SETTLE_S / 2, RECHECK_TIMEOUT_S)
+        down = {*self._stopped(), *([fault.unit] if fault.action == "hang" else [])}
+        touched = tuple(sorted(touched_units(fault, usage)))
+        return Attempt(fault, failed, tuple(sorted(down)), touched_units=touched)
+
+    def _inspected(self, attempt: Attempt) -> Attempt:
+        """Add an inspection to an attempt, if one of its failed visits still fails afterwards."""
+        if not attempt.failed_visits:
+            return attempt
+        down = {*attempt.down_units, *self._crashed()}
+        inspection = _inspect()
+        attempt = replace(attempt, down_units=tuple(sorted(down | self._crashed())))
+        # Only a visit that has already failed may fail by the short timeout.
+        failed = self._visit(RECHECK_TIMEOUT_S)
+        lasts = any(it in attempt.failed_visits or failed[it] != "timeout" for it in failed)
+        return replace(attempt, inspection=inspection) if lasts else attempt
+
+    def _await_start(self, unit: str) -> None:
+        deadline = time.monotonic() + SETTLE_S
+        while time.monotonic() < deadline:
+            if unit in self._stopped() or unit in self._server.listeners().values():
+                return
+            time.sleep(POLL_S)
+
+    def _stopped(self) -> list[str]:
+        return sorted(self._running - self._server.services("running"))
+
+    def _crashed(self) -> set[str]:
+        """Return the units that have failed, which excludes those that the product is restarting."""
+        return self._running & self._server.services("failed", "auto-restart")
 
     def _require_healthy(self, when: str) -> None:
         if failed := self._failures(START_TIMEOUT_S):
             raise FleetUnhealthy(f"Visits fail {when}: {failed}")
 
-    def _failures(self, timeout_s: float) -> dict[str, str]:
-        """Make every kind of visit until all succeed or the time is up, and return the failures."""
-        deadline = time.monotonic() + timeout_s
-        while (failed := asyncio.run(self._round())) and time.monotonic() < deadline:
+    def _failures(self, wait_s: float, timeout_s: float = VISIT_TIMEOUT_S) -> dict[str, str]:
+        """Make every kind of visit until all succeed or ``wait_s`` is up, and return the failures."""
+        deadline = time.monotonic() + wait_s
+        while (failed := self._visit(timeout_s)) and time.monotonic() < deadline:
             time.sleep(POLL_S)
         return failed
 
-    async def _round(self) -> dict[str, str]:
-        visitors = Visitors(self._fleet)
-        visits = await asyncio.gather(*map(visitors.visit, self._fleet.visit))
-        results = zip(self._fleet.visit, visits, strict=True)
-        return {journey.name: it.result for journey, it in results if it.result != SERVED}
+    def _visit(self, timeout_s: float) -> dict[str, str]:
+        """Make every kind of visit once, and return the failures."""
+        visitors, journeys = Visitors(self._fleet), self._fleet.visit
+
+        async def visit_all() -> dict[str, str]:
+            visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))
+            return {it.journey: it.result for it in visits if it.failed}
+
+        return asyncio.run(visit_all())
 
 
 def _inspect() -> Inspection:
@@ -161,10 +238,10 @@ def main() -> None:
     """Run the faults that the command line selects."""
     try:
         server = Server()
-        name, seed, count, *tried = sys.argv[1:]
-        Player(load_fleet(name), server).play(int(seed), int(count), tried)
-    except (NotInFleet, FleetUnhealthy) as error:
-        sys.exit(str(error))
+        name, mode, seed, count, *tried = sys.argv[1:]
+        Player(load_fleet(name), server).play(int(seed), int(count), tried, is_live=mode == "live")
+    except* (NotInFleet, FleetUnhealthy, HarnessError) as errors:
+        sys.exit(str(first_error(errors)))
 
 
 if __name__ == "__main__":

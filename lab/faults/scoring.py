@@ -7,10 +7,25 @@ from typing import Any
 
 import msgspec
 
-from lab.faults.planning import Fault
+from lab.faults.planning import Action, Fault
 from lab.faults.usage import host_of, port_of
+from lab.scorecard.recording import ActionRecord, NotificationRecord, PushRecord
 
 FINE_EXIT_CODES = (0, 1)
+FALSE_CLAIMS: dict[Action, str] = {
+    "remove": r"firewall|permission",
+    "corrupt": r"firewall|permission",
+    "forbid": r"firewall|does not exist",
+    "block": r"nothing listens|does not exist",
+    "hang": r"firewall|nothing listens|does not exist|crashed|not running|has exited",
+    "move": r"firewall",
+    "occupy": r"firewall",
+}
+"""What a cause must not claim about each action, even if the cause names the right object."""
+_CRASH = re.compile(r"crashed|not running|has exited", re.IGNORECASE)
+_FILE = re.compile(r"(?<![\w./-])/(?:etc|home|opt|root|srv|usr|var(?!/run/))/")
+_LISTENER_LIST = re.compile(r"Listening without a known caller:.*")
+"""A list of other listeners can contain the broken address by chance."""
 
 
 class Inspection(msgspec.Struct, frozen=True):
@@ -29,6 +44,22 @@ class Baseline(msgspec.Struct, frozen=True, tag=True):
     inspection: Inspection
 
 
+class Monitoring(msgspec.Struct, frozen=True):
+    """What the installed product sent and did from the injection of a fault on. Times are Unix seconds."""
+
+    injected_at: float
+    ended_at: float
+    pushes: tuple[PushRecord, ...] = ()
+    webhooks: tuple[NotificationRecord, ...] = ()
+    reports: tuple[str, ...] = ()
+    """The output of ``incident show`` for each incident."""
+    actions: tuple[ActionRecord, ...] = ()
+    is_fixed: bool = False
+    """Whether all visits succeeded again after an action of the product."""
+    false_alarms: tuple[str, ...] = ()
+    """The incidents that opened before the injection, while the fleet was healthy."""
+
+
 class Attempt(msgspec.Struct, frozen=True, tag=True):
     """One injected fault. It has an inspection only if visits failed before and after ``inspect``."""
 
@@ -37,6 +68,14 @@ class Attempt(msgspec.Struct, frozen=True, tag=True):
     down_units: tuple[str, ...] = ()
     """The units that the fault stopped or hung."""
     inspection: Inspection | None = None
+    touched_units: tuple[str, ...] = ()
+    """The units whose processes, sockets or files the fault changed."""
+    monitoring: Monitoring | None = None
+
+    @property
+    def counts(self) -> bool:
+        """Whether the fault failed visits until the end, or until the product fixed it."""
+        return self.inspection is not None or bool(self.monitoring and self.monitoring.is_fixed)
 
 
 class Score(msgspec.Struct, frozen=True):
@@ -77,6 +116,8 @@ class _Cause(msgspec.Struct, frozen=True):
 
 class _Walk(msgspec.Struct, frozen=True):
     target: str = ""
+    state: str = ""
+    summary: str = ""
     cause: _Cause | None = None
 
 
@@ -85,27 +126,40 @@ class _Output(msgspec.Struct, frozen=True):
     walks: tuple[_Walk, ...] = ()
 
 
-def score_fault(attempt: Attempt, inspection: Inspection, healthy: Inspection) -> Score:
+def score_fault(
+    attempt: Attempt,
+    inspection: Inspection,
+    healthy: Inspection,
+    known_problems: Sequence[str] = (),
+) -> Score:
     """Score one inspection. Findings and causes that the ``healthy`` fleet also has do not count."""
     fault = attempt.fault
     now, before = (msgspec.convert(it.output, _Output) for it in (inspection, healthy))
     old_findings = {(it.check, it.severity, it.object) for it in before.findings}
     old_causes = {(it.target, it.cause.object) for it in before.walks if it.cause}
-    findings = [it for it in now.findings if (it.check, it.severity, it.object) not in old_findings]
+    findings = [
+        it
+        for it in now.findings
+        if it.severity != "info"
+        and (it.check, it.severity, it.object) not in old_findings
+        and not (it.object and _is_known(it.object.name, known_problems))
+    ]
     causes = [
-        it.cause for it in now.walks if it.cause and (it.target, it.cause.object) not in old_causes
+        it.cause
+        for it in now.walks
+        if it.cause
+        and (it.target, it.cause.object) not in old_causes
+        and not _is_known(it.target, known_problems)
     ]
     statements: list[_Cause | _Finding] = [*causes, *findings]
     is_named = any(names_target(it.text, fault) for it in statements)
     if fault.action == "hang":  # The stopped processes are the broken thing, too.
         objects = [it.object for it in statements if it.object and it.object.kind == "service"]
-        is_named = is_named or any(_names_unit(it.name, fault.unit) for it in objects)
+        is_named = is_named or any(names_unit(it.name, fault.unit) for it in objects)
     wrong = [
         it.summary
         for it in causes
-        if it.is_confirmed
-        and not names_target(it.text, fault)
-        and not any(_names_unit(it.text, unit) for unit in attempt.down_units)
+        if it.is_confirmed and is_wrong(it.summary, it.object.name if it.object else "", attempt)
     ]
     # A fleet with old problems never exits with 0 or 1, so only a new critical finding reports it.
     is_unchanged = inspection.exit_code == healthy.exit_code and not any(
@@ -115,39 +169,71 @@ def score_fault(attempt: Attempt, inspection: Inspection, healthy: Inspection) -
     return Score(is_named, tuple(dict.fromkeys(wrong)), is_fine, inspection.duration_s)
 
 
+def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
+    """Check whether a confirmed cause is wrong. ``subject`` is the cause's object, or "" if unknown.
+
+    A cause is right if it names the broken object, or if it names a service that the fault stopped
+    or hung and blames no other file. In both cases, it must claim nothing that the fault rules out.
+    """
+    text = f"{subject}\n{cause}"
+    is_down = any(names_unit(text, it) for it in attempt.down_units)
+    claims = re.sub(r"“.*?”|\S*/\S*", "", cause)  # Quotations and paths claim nothing.
+    if re.search(FALSE_CLAIMS[attempt.fault.action], claims, re.IGNORECASE):
+        return True
+    if _CRASH.search(claims) and not attempt.down_units:
+        return True
+    if names_target(text, attempt.fault):
+        return False
+    return not is_down or _FILE.search(subject or cause) is not None
+
+
 def false_alarms(healthy: Inspection, known_problems: Sequence[str]) -> list[str]:
-    """Return the healthy fleet's critical findings, except those about its known problems."""
+    """Return the healthy fleet's critical findings and sites that are down, except known problems."""
+    output = msgspec.convert(healthy.output, _Output)
+    critical = [it for it in output.findings if it.severity == "critical"]
+    reported = {it.object.name for it in critical if it.object}
+    down = [it for it in output.walks if it.state == "down" and it.target not in reported]
     return [
-        it.summary
-        for it in msgspec.convert(healthy.output, _Output).findings
-        if it.severity == "critical" and not any(re.search(old, it.text) for old in known_problems)
+        *(it.summary for it in critical if not _is_known(it.text, known_problems)),
+        *(it.summary for it in down if not _is_known(it.target, known_problems)),
     ]
+
+
+def _is_known(text: str, known_problems: Sequence[str]) -> bool:
+    return any(re.search(it, text) for it in known_problems)
 
 
 def names_target(text: str, fault: Fault) -> bool:
     """Check whether ``text`` names the broken file or address. A parent directory does not count."""
+    text = _LISTENER_LIST.sub("", text)
+    is_local = bool(fault.unit)
     return any(
         re.search(pattern, text)
         for it in (fault.target, *fault.aliases)
-        for pattern in _patterns(it)
+        for pattern in _patterns(it, is_local=is_local)
     )
 
 
-def _patterns(name: str) -> Iterator[str]:
+def _patterns(name: str, *, is_local: bool) -> Iterator[str]:
     if not (port := port_of(name)):
         yield rf"(?<![\w./-]){re.escape(name)}(?![\w/-]|\.\w)"
         return
     hosts = [re.escape(name.rpartition(":")[0])]
     if host_of(name).startswith(("127.", "::1")):
         hosts += [r"localhost", r"127\.0\.0\.1", r"\[::1?\]", r"0\.0\.0\.0", r"\*"]
-    yield rf"(?<![\w.])(?:{'|'.join(hosts)}|):{port}(?!\d)"
-    yield rf"(?i:port) {port}(?!\d)"
+        is_local = True
+    yield rf"(?<![\w.])(?:{'|'.join(hosts)}):{port}(?!\d)"
+    if is_local:
+        yield rf"(?:(?<![\w.\]]):|(?i:port) ){port}(?!\d)"
+    else:  # The server itself can listen on the same port as another host.
+        yield rf"(?<![\w.]){hosts[0]}(?!\w|\.\w).*(?i:port) {port}(?!\d)"
 
 
-def _names_unit(text: str, unit: str) -> bool:
+def names_unit(text: str, unit: str) -> bool:
+    """Check whether ``text`` names a unit, as systemd or the product spells it."""
     name = unit.removesuffix(".service")
-    spellings = {name, name.replace("@", "-"), name.partition("@")[0]}
-    return any(re.search(rf"(?<![\w/-]){re.escape(it)}(?![\w/-])", text) for it in spellings)
+    spellings = "|".join(map(re.escape, (name, re.sub(r"[@.]", "-", name), name.partition("@")[0])))
+    return re.search(rf"(?<![\w/-])(?:{spellings})(?:\.service)?(?![\w/-]|\.\w)", text) is not None
 
 
 def describe(score: Score) -> str:

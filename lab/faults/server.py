@@ -28,7 +28,7 @@ MAX_FILE_BYTES = 8 << 20
 PORT_SHIFT = 10_000
 FLEET_MARK = b"container=reference-fleet"
 OWN_MOUNTS = ("/run", "/var/lib/postgresql", "/var/lib/mysql")
-INFRASTRUCTURE = ("systemd-", "dbus", "init.scope")
+INFRASTRUCTURE = ("systemd-", "dbus", "init.scope", "user@", "incident-commander")
 
 
 class NotInFleet(Exception):
@@ -89,14 +89,25 @@ class Server:
 
     def restart(self, *units: str) -> None:
         """Restart units, whether or not they then start."""
-        _run("systemctl", "reset-failed", *units)
+        self.reset_failures(units)
         _run("systemctl", "restart", *units)
 
-    def stopped(self, units: Iterable[str]) -> list[str]:
-        """Return the units that are not running."""
-        wanted = ["ActiveState=active", "SubState=running"]
-        show = ("systemctl", "show", "-p", "ActiveState,SubState")
-        return [it for it in units if sorted(_run(*show, it).split()) != wanted]
+    def services(self, *states: str) -> set[str]:
+        """Return the service units that are in one of ``states``, such as ``running`` or ``failed``."""
+        state = f"--state={','.join(states)}"
+        rows = _run("systemctl", "list-units", "--type=service", "--plain", "--no-legend", state)
+        names = (it.split()[0] for it in rows.splitlines())
+        return {it for it in names if not it.startswith(INFRASTRUCTURE)}
+
+    def started_at(self, unit: str) -> float:
+        """Return the Unix time of a unit's last start, or 0 if it is unknown."""
+        show = ("systemctl", "show", "--value", "--timestamp=unix", "-p", "ActiveEnterTimestamp")
+        return float(_run(*show, unit).strip().removeprefix("@") or 0) if unit else 0.0
+
+    def reset_failures(self, units: Iterable[str]) -> None:
+        """Clear the failed state and the restart count of units."""
+        if names := sorted(units):
+            _run("systemctl", "reset-failed", *names)
 
     @contextmanager
     def tracing(
@@ -127,14 +138,21 @@ class Server:
                     connections.update(Connection(unit, _resolved(it.address)) for it in peers)
 
     @contextmanager
-    def discarding_logs(self) -> Generator[None]:
-        """Remove the lines that log files gain within this context. The journal keeps its entries."""
-        logs = [it for it in Path("/var/log").rglob("*log") if _is_fleet_file(it)]
-        sizes = {it: it.stat().st_size for it in logs}
+    def discarding_logs(self, usage: Usage) -> Generator[None]:
+        """Remove the lines that log files gain within this context, and then empty the journal."""
+        written = {Path(it.path) for it in usage.at_start | usage.during_visits if it.is_written}
+
+        def sizes() -> dict[Path, int]:
+            logs = {*Path("/var/log").rglob("*log"), *(it for it in written if it.suffix == ".log")}
+            return {it: it.stat().st_size for it in logs if _is_fleet_file(it) and it.is_file()}
+
+        before = sizes()
         yield
-        for log, size in sizes.items():
-            if log.is_file() and log.stat().st_size > size:
-                os.truncate(log, size)
+        for log, size in sizes().items():
+            if size > before.get(log, 0):
+                os.truncate(log, before.get(log, 0))
+        _run("journalctl", "--sync")
+        _run("journalctl", "--rotate", "--vacuum-size=1")
 
     def aliases(self, address: str) -> tuple[str, ...]:
         """Return the other spellings of an address, from ``/var/run`` and ``/etc/hosts``."""
@@ -176,7 +194,7 @@ class Server:
             case "move" if port_of(fault.target):
                 return self._move_port(fault, usage, undo)
             case _:
-                undo.callback(path.rename(path.with_name(f"new-{path.name}")).rename, path)
+                undo.callback(_move_back, path.rename(path.with_name(f"new-{path.name}")), path)
         return ()
 
     def _occupy(self, fault: Fault, undo: ExitStack) -> None:
@@ -264,6 +282,13 @@ def _replace(path: Path, content: bytes | None, undo: ExitStack) -> None:
         path.unlink()
     else:
         write(content)
+
+
+def _move_back(moved: Path, path: Path) -> None:
+    if path.exists():  # The listener was restarted, and has created a new socket.
+        moved.unlink(missing_ok=True)
+    elif moved.exists():
+        moved.rename(path)
 
 
 def _set_access(path: Path, before: os.stat_result) -> None:

@@ -17,6 +17,7 @@ from lab.scorecard.recording import (
     ChangeRecord,
     IncidentRecord,
     NotificationRecord,
+    PushRecord,
     WarningRecord,
 )
 
@@ -71,6 +72,7 @@ class _Webhook(msgspec.Struct):
 class _PushMessage(msgspec.Struct):
     priority: int
     title: str = ""
+    message: str = ""
 
 
 class _ListedIncident(msgspec.Struct):
@@ -118,6 +120,7 @@ class Observations:
         self.approval_requests: list[float] = []
         self.notifications: list[NotificationRecord] = []
         self.pages: list[float] = []
+        self.pushes: list[PushRecord] = []
         self.warnings: list[WarningRecord] = []
         self.changes: dict[str, ChangeRecord] = {}
         self._targets: dict[str, str] = {}
@@ -190,13 +193,15 @@ class Observations:
             )
 
     def add_push(self, body: bytes, at: float) -> None:
-        """Record a message that the engine published to ntfy, if a phone rings for it.
+        """Record a message that the engine published to ntfy, and whether a phone rings for it.
 
         Raises:
             DecodeError: the body is not such a message.
         """
         message = msgspec.json.decode(body, type=_PushMessage)
-        if message.priority >= AUDIBLE_PRIORITY:
+        is_page = message.priority >= AUDIBLE_PRIORITY
+        self.pushes.append(PushRecord(at, message.title, message.message, is_page))
+        if is_page:
             pages = self.known_problem_pages if self.is_known_problem(message.title) else self.pages
             pages.append(at)
 

@@ -24,7 +24,7 @@ from lab.scorecard.judge import is_fixed, is_served
 from lab.scorecard.monit.daemon import Monit
 from lab.scorecard.product import Product
 from lab.scorecard.recording import Played, Progress, Recording
-from lab.scorecard.responder import HarnessError, Responder
+from lab.scorecard.responder import HarnessError, Responder, first_error
 from lab.scorecard.visitors import Visitors
 from lab.soak import shell
 
@@ -259,10 +259,7 @@ async def _main(name: str, scene_names: Sequence[str]) -> None:
     try:
         await Player(fleet, out, responder).play_all(scenes)
     except* HarnessError as errors:
-        first: BaseException = errors
-        while isinstance(first, BaseExceptionGroup):
-            first = first.exceptions[0]
-        sys.stderr.write(f"{first}\n")
+        sys.stderr.write(f"{first_error(errors)}\n")
         code = 1
     sys.stderr.flush()
     # A normal exit would kill the engine alone. It ends with the namespaces, like all the rest.

@@ -94,7 +94,7 @@ class Product:
         Raises:
             HarnessError: ``connect`` failed.
         """
-        await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")
+        await self._connect()
         # The receiver starts after discovery, so that it is not taken for a service of the fleet.
         receiver = web.ServerRunner(web.Server(self._on_webhook, access_log=None))
         await receiver.setup()
@@ -109,6 +109,9 @@ class Product:
                     task.cancel()
         finally:
             await receiver.cleanup()
+
+    async def _connect(self) -> None:
+        await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")
 
     async def _start(self) -> None:
         with (self._directory / "engine.log").open("ab") as log:

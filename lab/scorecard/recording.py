@@ -105,6 +105,16 @@ class NotificationRecord(msgspec.Struct, frozen=True):
     """The ids of the stated cause: its kind of fault, and any logged cause, finding or check."""
 
 
+class PushRecord(msgspec.Struct, frozen=True):
+    """A message that the engine sent to the operator's phone."""
+
+    at: float
+    title: str
+    message: str
+    is_page: bool
+    """Whether the phone rings."""
+
+
 class AlertRecord(msgspec.Struct, frozen=True):
     """An alert from Monit that one of its tests failed."""
 

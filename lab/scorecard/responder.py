@@ -17,6 +17,13 @@ class HarnessError(Exception):
     """The test fleet or the responder is in a state in which no scenario can run."""
 
 
+def first_error(error: BaseException) -> BaseException:
+    """Return the first exception in nested exception groups."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
+
+
 class Responder(Protocol):
     """A program that monitors a test fleet and acts on its faults: Incident Commander or Monit."""
 

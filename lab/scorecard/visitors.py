@@ -80,12 +80,15 @@ class Visitors:
         network = IPv4Network(self._fleet.visitor_network)
         return str(network[self._address_rng.randrange(1, network.num_addresses - 1)]), 0
 
-    async def visit(self, journey: Journey, number: int = 1) -> Visit:
-        """Make one simulated visit to the website and return its result."""
+    async def visit(self, journey: Journey, number: int = 1, timeout_s: float = 0.0) -> Visit:
+        """Make one simulated visit to the website and return its result.
+
+        Without ``timeout_s``, the visit fails after ``VISIT_TIMEOUT_S``.
+        """
         started_at = time.time()
         try:
             async with (
-                asyncio.timeout(VISIT_TIMEOUT_S),
+                asyncio.timeout(timeout_s or VISIT_TIMEOUT_S),
                 aiohttp.ClientSession(
                     connector=aiohttp.TCPConnector(ssl=self._tls, local_addr=self._source()),
                     cookie_jar=aiohttp.CookieJar(unsafe=True),

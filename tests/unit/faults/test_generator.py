@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.faults.planning import plan_faults, with_port_moved
+from lab.faults.planning import Fault, plan_faults, touched_units, with_port_moved
 from lab.faults.server import NotInFleet, require_fleet
 from lab.faults.usage import Connection, FileUse, Usage, parse_listeners, parse_trace
 
@@ -49,6 +49,17 @@ def test_an_address_of_another_host_is_only_blocked_and_system_files_are_spared(
     files = frozenset({FileUse("shop", "/etc/passwd", "/etc/passwd", is_written=False)})
     usage = Usage(files, files, frozenset({Connection("shop", "192.0.2.1:80")}), {"*:80": "web"})
     assert [it.label for it in plan_faults(usage, 1)] == ["block 192.0.2.1:80"]
+
+
+def test_a_service_with_two_addresses_is_hung_once() -> None:
+    usage = Usage(FILES, FILES, CONNECTIONS, {"*:5432": "db", "/run/php.sock": "db"})
+    hangs = [(it.target, *it.aliases) for it in plan_faults(usage, 1) if it.action == "hang"]
+    assert hangs == [("/run/php.sock", "127.0.0.1:5432")]
+
+
+def test_a_file_touches_all_its_readers_and_a_firewall_rule_touches_nothing() -> None:
+    assert touched_units(Fault("forbid", "path", "/srv/shop.db", "job"), USAGE) == {"job", "shop"}
+    assert not touched_units(Fault("block", "address", "127.0.0.1:5432", "db"), USAGE)
 
 
 def test_a_port_moves_only_where_it_is_set() -> None:

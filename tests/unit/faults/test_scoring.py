@@ -7,6 +7,7 @@ from lab.faults.scoring import Attempt, Inspection, false_alarms, names_target, 
 
 FILE = Fault("remove", "path", "/etc/shop/app.conf", "shop.service")
 PORT = Fault("block", "address", "127.0.0.1:5432", "postgresql@15-main.service")
+REMOTE = Fault("block", "address", "192.0.2.1:80", "")
 HEALTHY = Inspection(0, 1.0, {"findings": []})
 
 
@@ -26,6 +27,9 @@ def with_cause(summary: str, *, is_confirmed: bool = True) -> Inspection:
         (PORT, "A rule drops port 5432.", True),
         (PORT, "127.0.0.1:54321", False),
         (PORT, "192.0.2.1:5432", False),
+        (PORT, "Nothing listens. Listening without a known caller: db on 127.0.0.1:5432.", False),
+        (REMOTE, "nginx listens on :80, which is port 80", False),
+        (REMOTE, "-A OUTPUT -d 192.0.2.1/32 -p tcp --dport 80 -j DROP", True),
     ],
 )
 def test_only_the_exact_object_is_named(fault: Fault, text: str, *, is_named: bool) -> None:
@@ -62,3 +66,30 @@ def test_known_problems_are_no_false_alarms() -> None:
 def test_an_old_critical_finding_does_not_report_a_new_outage() -> None:
     old = Inspection(2, 1.0, {"findings": [{"severity": "critical", "summary": "oldshop is down"}]})
     assert score_fault(Attempt(FILE), old, old).is_reported_fine
+
+
+def test_a_stopped_service_does_not_excuse_blaming_another_file() -> None:
+    attempt = Attempt(FILE, down_units=(FILE.unit,))
+    assert score_fault(attempt, with_cause("shop needs /usr/li"), HEALTHY).wrong_causes
+    assert not score_fault(attempt, with_cause("shop is not running"), HEALTHY).wrong_causes
+
+
+def test_a_false_claim_about_the_right_object_is_wrong() -> None:
+    claim = with_cause("Nothing listens on 127.0.0.1:5432.")
+    assert score_fault(Attempt(PORT), claim, HEALTHY).wrong_causes
+
+
+def test_a_note_does_not_name_the_object() -> None:
+    note = Inspection(2, 1.0, {"findings": [{"severity": "info", "summary": FILE.target}]})
+    assert not score_fault(Attempt(FILE), note, HEALTHY).is_object_named
+
+
+def test_a_new_finding_about_a_known_problem_does_not_report_the_outage() -> None:
+    finding = {"severity": "critical", "object": {"kind": "site", "name": "oldshop.test"}}
+    old, new = Inspection(2, 1.0, {"findings": []}), Inspection(2, 1.0, {"findings": [finding]})
+    assert score_fault(Attempt(FILE), new, old, ["oldshop"]).is_reported_fine
+
+
+def test_a_healthy_site_that_is_reported_as_down_is_a_false_alarm() -> None:
+    walk = {"target": "shop.test", "state": "down", "summary": "shop.test is down"}
+    assert false_alarms(Inspection(2, 1.0, {"walks": [walk]}), []) == ["shop.test is down"]
