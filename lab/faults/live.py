@@ -24,7 +24,7 @@ from lab.scorecard.responder import HarnessError
 from lab.scorecard.visitors import Visitors
 from lab.soak import shell
 
-HOME = Path("/root/live")
+HOME = Path("~root", "live").expanduser()
 """The product's home directory. A fleet's ``/root`` shows the files of the machine's own instances."""
 CONNECTED = HOME / "connected"
 """A copy of the settings and the data directory as ``connect`` wrote them."""
