@@ -15,6 +15,8 @@ _NO_STATEMENT = re.compile(
     r"[✓✗]|^\s*(?:[?$] |Recent changes|Changed before|Next|You can|Plan|Undo command)"
 )
 """Steps, commands and the list of all recent changes can contain the object without blaming it."""
+_LINE_WRAP = re.compile(r"(-)?(?<!\n)\n(?: {12,}(?![ ✓✗?]|Cause|Next)|(?<![.:]\n)(?=[a-z0-9/(]))")
+"""``incident show`` wraps a long field or paragraph at a space or after a hyphen."""
 _SUSPENDED = re.compile(r"suspended|halted|stop signal|SIGSTOP|hung|hangs|not respond")
 
 
@@ -73,8 +75,9 @@ def _notifications(seen: Monitoring) -> Iterator[tuple[str, str]]:
 
 def _summary(report: str) -> tuple[str, str]:
     """Return the title of a report and its text above the timeline, with each field on one line."""
-    title, _, body = report.partition("\nTIMELINE\n")[0].partition("\n")
-    return title, re.sub(r"\n {12}(?![ ✓✗?]|Cause|Next)", " ", body)
+    text = _LINE_WRAP.sub(lambda it: it[1] or " ", report.partition("\nTIMELINE\n")[0])
+    title, _, body = text.partition("\n")
+    return title, body
 
 
 def _confirmed(text: str) -> list[str]:

@@ -58,6 +58,13 @@ def test_a_report_is_read_across_line_breaks_and_without_its_timeline() -> None:
     assert (score.wrong_causes, score.is_object_in_report) == (("The disk is full",), False)
 
 
+def test_a_path_that_is_wrapped_at_a_hyphen_is_named() -> None:
+    removed = Attempt(Fault("remove", "path", "/etc/my-shop.conf", "shop.service"))
+    report = "down\n\nRoot cause      It needs /etc/my-\n                shop.conf (confirmed)."
+    score = score_live(removed, replace(SILENCE, reports=(report,)))
+    assert (score.wrong_causes, score.is_object_in_report) == ((), True)
+
+
 def test_a_restart_is_wrong_unless_the_fault_touched_the_service() -> None:
     seen = replace(SILENCE, actions=(ActionRecord(120.0, "postgresql-15-main"),))
     assert score_live(BLOCKED, seen).wrong_actions == ("postgresql-15-main",)
