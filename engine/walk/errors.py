@@ -6,14 +6,22 @@ No error needs to be known. The lines are untrusted, so they only choose what is
 import errno
 import re
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import NamedTuple, cast
+
+import msgspec
 
 from engine.telemetry.levels import without_harmless
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
-MAX_QUOTE_CHARS = 300
+MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
+_ERROR_KEYS = ("err", "error", "exception")
+_TEXT_KEYS = ("stack", "exc_info", "stack_trace", *_ERROR_KEYS, "message", "msg", "event", "log")
+_LAUNCHER = re.compile(r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed")
+_RELATIVE_PATH = re.compile(
+    r"""["'`]((?:\./)?(?:[\w.@+-]+/)*[\w@+-]+(?:/[\w@+-]+|\.\w{1,8}))["'`]"""
+)
 _ERROR = re.compile(
     r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfailed|failure|denied|refused|cannot|can't"
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
@@ -78,6 +86,11 @@ class LoggedError(NamedTuple):
         return re.sub(r"\w*\d\w*", "#", self.line) + "".join(map(str, self.addresses))
 
     @property
+    def relative_paths(self) -> list[str]:
+        """The quoted names that may be files in the service's working directory."""
+        return _RELATIVE_PATH.findall(self.line)[:MAX_MENTIONS]
+
+    @property
     def is_unresolved(self) -> bool:
         """Whether the line says that a host name has no address."""
         return _UNRESOLVED.search(self.line) is not None
@@ -98,7 +111,7 @@ def decisive_error(lines: Sequence[str]) -> LoggedError | None:
 
 def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     """Return the different errors in ``lines``, the most decisive one first."""
-    lines = [it[:MAX_LINE_CHARS].rstrip() for it in lines]
+    lines = [it[:MAX_LINE_CHARS].rstrip() for line in lines for it in _unpacked(line)]
     ranked = sorted((-weight, at) for at, it in enumerate(lines) if (weight := _weight(it)))
     positions = [at for _, at in ranked]
     # Java prints the innermost exception last, and Python prints it first.
@@ -108,6 +121,21 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
         error = _error_at(lines, at)
         found.setdefault(error.key, error)
     return list(found.values())
+
+
+def _unpacked(line: str) -> list[str]:
+    """Return the message and the stack trace of a line in JSON, and any other line as it is."""
+    if not line.startswith("{") or len(line) > MAX_JSON_CHARS:
+        return [line]
+    try:
+        entry = msgspec.json.decode(line, type=dict[str, object])
+    except (msgspec.DecodeError, RecursionError):
+        return [line]
+    inner = next((it for key in _ERROR_KEYS if isinstance(it := entry.get(key), dict)), {})
+    fields = {**entry, **cast("dict[str, object]", inner)}
+    texts = [it for key in _TEXT_KEYS if isinstance(it := fields.get(key), str)]
+    # A line about a request has no message of its own, and may hold any text of a visitor.
+    return [it for text in texts for it in text.splitlines()[:MAX_TRACE_LINES]]
 
 
 def _error_at(lines: Sequence[str], index: int) -> LoggedError:
@@ -128,6 +156,8 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
 def _weight(line: str) -> int:
     if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
         return 0
+    if _LAUNCHER.search(line):
+        return 1
     if _EXCEPTION.search(line) or _SEVERE.search(line):
         return 5 if _error_number(line) else 4
     return 1 if _MILD.match(line) else 3 if _error_number(line) else 2

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -125,12 +126,24 @@ class Inquiry:
         ]
         during = [it.text for it in recent if it.age_s <= symptom.span_s and symptom.span_s]
         own = [*errors_in(lines), *(it for it in errors_in(during) if not it.is_visitors)]
+        own = [self._located(name, it) for it in own[:MAX_ERRORS]]
         seen = {it.key for it in own}
         # The newest errors are the likeliest to belong to the current failure.
         spans = ([it.text for it in recent if it.age_s <= span_s] for span_s in (10, 60, 3_600))
         others = {it.key: it for span in spans for it in errors_in(span) if it.key not in seen}
         is_testable = (it for it in others.values() if it.paths or it.addresses or it.is_unresolved)
         return own, [it for it in is_testable if not it.is_visitors]
+
+    def _located(self, name: str, error: LoggedError) -> LoggedError:
+        """Add the files that an error names relative to the service's working directory, if they exist."""
+        directory = self._system.working_directory(name) if error.relative_paths else ""
+        named = (
+            posixpath.normpath(f"{directory}/{it}") for it in error.relative_paths if directory
+        )
+        tests = ((it, self._system.test_path(name, it, writes=False)) for it in named)
+        found = tuple(it for it, test in tests if test and test.problem is not PathProblem.MISSING)
+        source = error.source or ("" if error.number else "".join(found[:1]))
+        return error._replace(paths=(*error.paths, *found), source=source)
 
     def _test_error(
         self, service: WalkedService, error: LoggedError, verb: str, *, is_first: bool
@@ -322,6 +335,7 @@ class Inquiry:
                 True, subject, f"{name} was stopped.{note}", "" if note else start, (name,)
             )
         errors = [invalid] if invalid else errors_in(self._system.last_lines(name))[:MAX_ERRORS]
+        errors = [self._located(name, it) for it in errors]
         verb = "fails its configuration test" if invalid else "logged"
         tested = (self._test_error(service, it, verb, is_first=it is errors[0]) for it in errors)
         cause = max(filter(None, tested), key=lambda it: it.is_confirmed, default=None)

@@ -198,6 +198,10 @@ class System(Protocol):
         """Return what changed lately in ``directories`` and in the service's own, newest first."""
         ...
 
+    def working_directory(self, service: str) -> str:
+        """Return the directory in which a service runs, or an empty string."""
+        ...
+
     def recent_lines(self, service: str) -> Sequence[LogLine]:
         """Return what a service has logged in the last minutes, in the order of each log."""
         ...

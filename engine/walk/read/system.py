@@ -157,9 +157,7 @@ class LocalSystem:
         known = self._services[service]
         if known.is_container and not known.pids:
             return ()
-        own = self._unit(service).get("WorkingDirectory", "")
-        own = proc.link(f"/proc/{known.pids[0]}/cwd") if known.pids else own
-        words = self._command(service)
+        own, words = self.working_directory(service), self._command(service)
         server = server_of(words[0]) if words else None
         # A server's working directory holds its data, which changes all the time.
         found = [*directories, *known.directories, *(() if server else (own,))]
@@ -167,6 +165,12 @@ class LocalSystem:
         found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
         found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
         return changes.changed_files(self._pid(service), found)
+
+    def working_directory(self, service: str) -> str:
+        """Return the working directory of a service's process, or else of its unit."""
+        pids = self._services[service].pids
+        found = proc.link(f"/proc/{pids[0]}/cwd") if pids else ""
+        return (found or self._unit(service).get("WorkingDirectory", "").lstrip("!-")).rstrip("/")
 
     def recent_lines(self, service: str) -> Sequence[LogLine]:
         """Return what a service has logged in the last minutes."""

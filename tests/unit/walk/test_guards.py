@@ -145,7 +145,7 @@ def test_a_stopped_predecessor_is_not_the_cause_of_its_successors_error(host, mo
     old = WalkedService(name="old", is_running=False, was_stopped=True)
     walk_site = test_walks.walk_site
 
-    def with_old(page, services, _):
+    def with_old(page, services, *_):
         services = {**services, "old": old}
         return walk_site(page, services, LocalSystem(services, 60))
 

@@ -54,7 +54,7 @@ class Machine:
         self.listener.listen()
         Path(self.upstream.path).chmod(0o666)
 
-    def walk(self, files=""):
+    def walk(self, files="", visits=None):
         route = Route("/", RouteKind.UPSTREAM, (self.upstream,), ("app",), files)
         site = Site(
             "a.test", "proxy", ("a.test",), Address(*self.proxy.server_address), routes=(route,)
@@ -69,7 +69,7 @@ class Machine:
                 log_files=(str(self.log),),
             ),
         }
-        return walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
+        return walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60), visits)
 
 
 @pytest.fixture

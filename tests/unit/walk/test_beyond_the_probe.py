@@ -1,0 +1,160 @@
+"""Faults that the probed page does not meet: failed visits, lost sockets, locks and names."""
+
+import fcntl
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
+from engine.topology.health import Availability
+from engine.topology.proxy.model import Address
+from engine.walk.errors import decisive_error
+from engine.walk.log_times import dated
+from engine.walk.model import FailedVisits, WalkedService
+from engine.walk.printing import walk_lines, without_quotes
+from engine.walk.read.changes import changed_files
+from engine.walk.read.holders import awaited_lock
+from engine.walk.read.system import LocalSystem
+from engine.walk.visits import failed_visits
+from engine.walk.walker import walk_service
+from tests.unit.walk import test_walks
+from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
+
+pytestmark = test_walks.pytestmark
+OUTAGE = FailedVisits(9, "GET /search", 500, 250, is_outage=True)
+
+
+@pytest.fixture
+def host(machine):  # noqa: F811
+    machine.status = 200
+    return machine
+
+
+def requests(*rows):
+    samples = (
+        RequestSample(at, 1_000 * at, "GET", route, status, 5, "", status >= 500, False)
+        for at, (route, status) in enumerate(rows, 10)
+    )
+    return [LoggedRequest("proxy", "app", it) for it in samples]
+
+
+def test_a_few_failures_of_a_route_that_worked_are_an_outage():
+    failing = [("GET /a", 200), ("GET /", 200), *[("GET /a", 500)] * 3]
+    visits = failed_visits(requests(*failing), 20_000)
+    assert (visits.route, visits.services, visits.is_outage) == ("GET /a", ("app",), True)
+    assert not failed_visits(requests(*failing[1:]), 20_000).is_outage
+    assert failed_visits(requests(*failing, ("GET /a", 200)), 20_000) is None
+    assert failed_visits(requests(*failing), 600_000) is None
+
+
+def test_an_outage_is_over_once_a_page_that_failed_with_it_is_served():
+    rows = requests(("GET /a", 200), *[("GET /a", 502)] * 3, ("GET /", 502))
+    assert failed_visits(rows, 20_000).is_outage
+    assert failed_visits(rows, 20_000, working=["GET /"]) is None
+
+
+def test_the_error_of_failed_visits_is_tested_although_the_front_page_works(host):
+    index = host.directory / "index"
+    index.touch(0o600)
+    host.log.write_text(f"SearchError: Permission denied: '{index}'\n")
+    walk = host.walk(visits=OUTAGE)
+    assert walk.summary == "a.test fails for visitors (9 requests, such as GET /search: HTTP 500)"
+    assert (walk.cause.is_confirmed, walk.cause.object.name) == (True, str(index))
+    index.chmod(0o644)
+    walk = host.walk(visits=OUTAGE)
+    assert (walk.state, walk.cause.is_confirmed) == (Availability.DOWN, False)
+
+
+def test_without_failed_visits_only_a_new_problem_counts(host, monkeypatch):
+    page = host.directory / "page.php"
+    page.touch(0o600)
+    host.log.write_text(
+        f"Error: No such file or directory: '{host.directory}/cache/7'\n"
+        f"PHP Warning: include({page}): Failed to open stream: Permission denied\n"
+    )
+    assert host.walk().cause.object.name == str(page)
+    monkeypatch.setattr("engine.walk.paths.NEW_S", -1)
+    walk = host.walk()
+    assert (walk.state, walk.cause) == (Availability.UP, None)
+
+
+def test_a_socket_without_its_file_is_found_only_if_it_is_needed(host):
+    Path(host.upstream.path).unlink()
+    store = WalkedService(name="db", pids=(host.pid,), listeners=(host.upstream,))
+
+    def walk(service):
+        return walk_service("db", {"db": service}, LocalSystem({"db": service}, 1))
+
+    assert walk(store).cause is None
+    cause = walk(replace(store, called_at=store.listeners)).cause
+    assert cause.summary == f"db listens on {host.upstream.path}, but that file no longer exists."
+
+
+def test_only_a_name_from_the_settings_is_looked_up(host, resolver):
+    host.status, host.error = 500, "Error: getaddrinfo ENOTFOUND db.internal"
+    assert not host.walk().cause.is_confirmed
+    host.calls = (Address("db.internal", 0),)
+    assert host.walk().cause.summary == "app cannot resolve db.internal."
+    resolver["db.internal"] = ("192.0.2.7",)
+    assert not host.walk().cause.is_confirmed
+
+
+def test_the_holder_of_an_awaited_lock_is_named(tmp_path):
+    wait = "import fcntl, sys; fcntl.flock(open(sys.argv[1]), fcntl.LOCK_EX)"
+    with (path := tmp_path / "lock").open("w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        with subprocess.Popen([sys.executable, "-c", wait, path]) as waiter:
+            try:
+                deadline_s = time.monotonic() + 60
+                while not (found := awaited_lock([waiter.pid])) and time.monotonic() < deadline_s:
+                    time.sleep(0.02)
+                assert (found[0], found[1].pid) == (str(path), os.getpid())
+                assert awaited_lock([waiter.pid, os.getpid()]) is None
+            finally:
+                waiter.kill()
+
+
+def test_what_a_service_writes_itself_is_no_change(tmp_path):
+    (tmp_path / "cache").mkdir()
+    for name in ("settings.py", "app.log", "app.sqlite3-wal", "cache/1"):
+        (tmp_path / name).touch()
+    found = [it.path for it in changed_files(os.getpid(), [str(tmp_path), "/etc", "/"])]
+    assert [it for it in found if it != str(tmp_path)] == [f"{tmp_path}/settings.py"]
+
+
+@pytest.mark.parametrize(
+    "stamp",
+    ["2026/03/{} {} [error]", "[{}-Mar-2026 {} UTC]", "7:M {} Mar 2026 {}.120", "2026-03-{}T{}Z"],
+)
+def test_lines_are_dated_in_any_format_and_time_zone(stamp):
+    times = (("14", "00:00:05"), ("15", "23:50:00"), ("15", "23:59:50"), ("16", "00:00:10"))
+    lines = [*(stamp.format(*it) for it in times), "  a frame"]
+    assert [it.age_s for it in dated(lines, 2, 300)] == [22, 2, 2]
+    assert [it.age_s for it in dated([lines[0], lines[3]], 2, 300)] == [2]
+
+
+def test_the_servers_own_error_outweighs_that_of_its_launcher():
+    lines = [
+        "Error: pg_ctl start exited with status 1:",
+        'LOG:  could not bind IPv4 address "127.0.0.1": Address already in use',
+        "HINT:  Is another postmaster already running on port 5432?",
+    ]
+    assert decisive_error(lines).addresses == (Address("", 5432),)
+
+
+def test_a_line_in_json_is_quoted_by_its_message_and_a_request_is_no_error():
+    line = '{"level":50,"err":{"stack":"TypeError: x is null\\n    at f (/srv/a.js:3:1)"}}'
+    error = decisive_error(['{"url":"/fatal-error","msg":"handled request"}', line])
+    assert (error.line, error.source) == ("TypeError: x is null", "/srv/a.js")
+
+
+def test_no_quotation_mark_in_a_log_line_keeps_it_from_being_withheld(host):
+    host.status, host.error = 500, "KeyError: ” private words “"
+    lines = list(walk_lines(host.walk()))
+    assert any("private words" in it for it in lines)
+    assert not any("private words" in without_quotes(it) for it in lines)
