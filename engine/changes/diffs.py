@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 
+from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.checks.wording import counted
@@ -83,6 +84,8 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
     subject = _NOUNS.get(part.kind, "The " if is_noun else "") + name
     if part.kind is ChangeKind.SCHEMA and "schema" not in name:
         subject = f"The schema of {name}"
+    if part.service == HOST:
+        return _host_summary(old, new, name, diff)
     if old is None or new is None:
         return f"{subject} was {'added' if new else 'removed'}"
     if old.content == new.content:
@@ -97,6 +100,28 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
         place = f" in {name}" if "/" in name else ""
         return f"The {'variables' if names[1:] else 'variable'} {listed} changed{place}"
     return f"{subject} changed"
+
+
+def _host_summary(old: Part | None, new: Part | None, name: str, diff: str) -> str:
+    """Return the sentence about a change of the machine. It quotes no line of a file."""
+    part = new or old
+    assert part is not None
+    subject = name if name.startswith("/") else f"The {name}"
+    if old is None or new is None:
+        return f"{subject} was {'added' if new else 'removed'}"
+    if part.use is not None:
+        return f"The permissions of {name} changed from {old.version} to {new.version}"
+    if part.kind is ChangeKind.PACKAGE:
+        subject = f"The packages in {name}"
+    lines = [it for it in diff.splitlines()[2:] if it.startswith(("+", "-"))]
+    if part.kind is ChangeKind.CONFIG or not lines:
+        return f"{subject} changed"
+    first = next((it for it in lines if it[0] == "+"), lines[0])
+    verb = "added" if first[0] == "+" else "removed"
+    more = f" and {counted(len(lines) - 1, 'more line')} differ{'s' * (len(lines) == 2)}"
+    return (
+        f"{subject} changed: “{first[1:MAX_VERSION_CHARS]}” was {verb}{more if lines[1:] else ''}"
+    )
 
 
 def _lines(part: Part | None) -> list[str] | None:

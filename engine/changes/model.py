@@ -2,9 +2,17 @@
 
 import msgspec
 
+from engine.changes.machine.permissions import PathAccess, PermissionChange
 from engine.changes.observer import ChangeOwner
 from engine.core.codec import digest_of, encode
-from engine.core.types import ChangeDeclared, ChangeObserved, ChangeVerdict, Digest, Figure
+from engine.core.types import (
+    ChangeDeclared,
+    ChangeKind,
+    ChangeObserved,
+    ChangeVerdict,
+    Digest,
+    Figure,
+)
 
 RISKS_FORMAT = 5
 """The first ledger format that stores the risks of an undo."""
@@ -73,6 +81,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     node: str = ""
     undo_step: UndoStep | None = None
     """None if an orchestrator restores the part, or if the part cannot be restored."""
+    permissions: PermissionChange | None = None
+    """Set if the change is one of a path's owner or mode."""
 
     @property
     def id(self) -> Digest:
@@ -223,6 +233,8 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """When the service was first read, in Unix milliseconds, or 0 if that is not known."""
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
     risks: tuple[StateRisks, ...] = ()
+    compared: tuple[ChangeKind, ...] = ()
+    """The kinds of which the service has parts."""
 
     def risks_of(self, state: Digest) -> tuple[str, ...]:
         """Return the ids of the risks for which restoring ``state`` needs approval."""
@@ -245,3 +257,7 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """One sentence for each thing whose changes cannot be seen."""
     node: str = ""
     """The node's name. Empty for the engine's own machine."""
+    compared: dict[str, int] = {}
+    """The subjects of the machine that are compared, such as its mounts, each with since when."""
+    paths: dict[str, PathAccess] = {}
+    """The current state of each path whose owner or mode is the subject of one of ``changes``."""

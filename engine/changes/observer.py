@@ -6,6 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.changes.machine.permissions import PathUse
 from engine.checks.collector import CheckContext
 from engine.core.types import ChangeKind
 
@@ -84,6 +85,8 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """By risk id, a value that an undo cannot change without approval, such as the lockfiles' digest."""
     replacement_risks: tuple[str, ...] = ()
     """The ids of the risks of replacing this state by any other (``engine.changes.undo_risks``)."""
+    use: PathUse | None = None
+    """For a part that is the owner and mode of a path, its inode and the services that use it."""
 
     @property
     def key(self) -> tuple[str, ChangeKind, str]:
@@ -108,6 +111,10 @@ class PartsReading(msgspec.Struct, frozen=True, kw_only=True):
     removed: tuple[tuple[str, ChangeKind, str], ...] = ()
     unreadable: tuple[str, ...] = ()
     """One sentence for each part that cannot be read, with the permission that is needed."""
+    forgotten: tuple[tuple[str, ChangeKind, str], ...] = ()
+    """The parts whose known state is dropped without a change. If they are in ``parts``, they start anew."""
+    is_complete: bool = False
+    """Whether an observer of the machine has read its whole subject, which then counts as compared."""
 
 
 class Observer(ABC):
@@ -121,6 +128,8 @@ class Observer(ABC):
     """A unique name for people, such as ``configuration files``."""
     interval_s: float = 5.0
     """Time between readings. A reading is also taken at once when a service's processes change."""
+    is_of_machine: bool = False
+    """Whether the parts belong to the machine and not to a service. No undo of a service waits for them."""
 
     @abstractmethod
     def read(

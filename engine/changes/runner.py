@@ -7,6 +7,8 @@ from contextlib import asynccontextmanager, suppress
 import structlog
 from msgspec.structs import replace
 
+from engine.changes.machine.permissions import PermissionChange
+from engine.changes.machine.subjects import HOST
 from engine.changes.masking import Redactor, mask_label
 from engine.changes.meter import METER_INTERVAL_S, ChangeMeter
 from engine.changes.model import (
@@ -48,6 +50,7 @@ class _ObserverRun:
         """The number of readings that have begun, and that have been compared or have failed."""
         self.error = ""
         self.unreadable: tuple[str, ...] = ()
+        self.is_complete = False
         self.restores: set[str] | None = None
         """The services for which the observer has returned a restorable part. None before its first result."""
 
@@ -112,8 +115,9 @@ class ChangeRecorder:
         Raises:
             OSError: An observer of the service's restorable parts failed or did not return in time.
         """
-        wanted = {it: it.started + 1 for it in self._runs}
-        needed = [it for it in self._runs if it.restores is None or service in it.restores]
+        runs = [it for it in self._runs if it.observer.is_of_machine == (service == HOST)]
+        wanted = {it: it.started + 1 for it in runs}
+        needed = [it for it in runs if it.restores is None or service in it.restores]
         with suppress(TimeoutError):
             # The other observers get a moment too, because a migration may just have run.
             async with asyncio.timeout(2 * ROUND_S):
@@ -137,6 +141,15 @@ class ChangeRecorder:
     def has_migration(self, service: str, first: Digest, second: Digest) -> bool:
         """Check whether the schema of a database that the service uses changed between two states."""
         return self._tracker.has_migration(service, first, second, self._services)
+
+    def permission_changes(self, change: Digest) -> Sequence[PermissionChange]:
+        """Return all recorded changes of the path whose owner or mode ``change`` is about."""
+        history = self._tracker.histories.get(HOST)
+        found = {
+            it.id: it.permissions for it in (history.changes if history else ()) if it.permissions
+        }
+        path = found[change].after.path if change in found else None
+        return [it for it in found.values() if it.after.path == path]
 
     @asynccontextmanager
     async def reverting(self, service: str) -> AsyncGenerator[None]:
@@ -164,14 +177,20 @@ class ChangeRecorder:
         """Save what the tracker has produced, and replace the report if it differs."""
         is_changed = bool(self._tracker.output.services) or not self.report.at_ms
         self.stored.save()
-        report = replace(self.report, readings=self._readings, unreadable=self._unreadable())
+        report = replace(
+            self.report,
+            readings=self._readings,
+            unreadable=self._unreadable(),
+            compared=self._compared_subjects(),
+        )
         if is_changed:
             histories = self._tracker.histories
             names = [it.name for it in self._services if it.name in histories]
             observed = (it for it in names if histories[it].parts)
             report = replace(
                 report,
-                changes=self._recent_changes(names),
+                changes=self._recent_changes([*names, *histories.keys() & {HOST}]),
+                paths=self._tracker.changed_paths(),
                 states=tuple(self.stored.state_of(it, self._services) for it in observed),
             )
         if report != self.report or not report.at_ms:
@@ -230,7 +249,7 @@ class ChangeRecorder:
 
     def _compare(self, now_s: float) -> None:
         readings: dict[str, PartsReading] = {}
-        names = {it.name for it in self._services}
+        names = {HOST, *(it.name for it in self._services)}
         for run in self._runs:
             if run.task is None:
                 continue
@@ -243,7 +262,7 @@ class ChangeRecorder:
                 run.error = _describe(error)
                 continue
             reading = _of_services(task.result(), names)
-            run.error, run.unreadable = "", reading.unreadable
+            run.error, run.unreadable, run.is_complete = "", reading.unreadable, reading.is_complete
             run.restores = (run.restores or set()) | {
                 it.service for it in reading.parts if it.restore
             }
@@ -282,6 +301,12 @@ class ChangeRecorder:
         ranked.sort(key=lambda it: (it[0], -it[1].record.at_ms))
         kept = sorted(ranked[:MAX_REPORTED_CHANGES], key=lambda it: (it[1].record.at_ms, -it[0]))
         return tuple(change for _, change in kept)
+
+    def _compared_subjects(self) -> dict[str, int]:
+        history = self._tracker.histories.get(HOST)
+        since_ms = history.first_read_ms if history else {}
+        names = (it.observer.name for it in self._runs if it.is_complete and not it.error)
+        return {it: since_ms[it] for it in names if it in since_ms}
 
     def _unreadable(self) -> tuple[str, ...]:
         sentences = [

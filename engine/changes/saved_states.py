@@ -1,8 +1,10 @@
 """The interface through which an undo reads the saved states of services. No I/O."""
 
+from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
+from engine.changes.machine.permissions import PermissionChange
 from engine.changes.observer import Part
 from engine.core.types import Digest
 
@@ -20,6 +22,10 @@ class SavedStates(Protocol):
 
     def has_migration(self, service: str, first: Digest, second: Digest) -> bool:
         """Check whether the schema of a database that the service uses changed between two states."""
+        ...
+
+    def permission_changes(self, change: Digest) -> Sequence[PermissionChange]:
+        """Return all recorded changes of the path whose owner or mode ``change`` is about."""
         ...
 
     def reverting(self, service: str) -> AbstractAsyncContextManager[None]:

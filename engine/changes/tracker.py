@@ -17,6 +17,13 @@ from engine.changes.diffs import (
     summary_of,
 )
 from engine.changes.history import PartKey, SavedState, ServiceHistory, TrackerOutput, slot_of
+from engine.changes.machine.permissions import (
+    PathAccess,
+    PermissionChange,
+    restore_command,
+    restore_obstacle,
+)
+from engine.changes.machine.subjects import HOST
 from engine.changes.masking import Redactor, mask_label
 from engine.changes.model import Change, ServiceState
 from engine.changes.observer import Part, PartsReading
@@ -114,9 +121,15 @@ class ChangeTracker:
         The changes to the services in ``reverting`` are recorded as Incident Commander's own.
         """
         for observer, reading in readings.items():
+            if reading.is_complete and observer not in self.history(HOST, now_ms).first_read_ms:
+                self.histories[HOST].first_read_ms[observer] = now_ms
+                self.output.services.add(HOST)
+            for key in reading.forgotten:
+                self._forget_part(key)
             for part in reading.parts:
                 if not self._ignores(part.name):
-                    self._see(part, observer, now_ms)
+                    is_anew = part.key in reading.forgotten
+                    self._see(replace(part, changed_ms=0) if is_anew else part, observer, now_ms)
             for key in reading.removed:
                 self._see_removal(key, observer, now_ms)
             self.read_ms[observer] = now_ms
@@ -230,7 +243,19 @@ class ChangeTracker:
             has_release=any(it.startswith(f"{ChangeKind.RELEASE} ") for it in history.parts),
             owner=next(filter(None, (it.owner for it in releases)), None),
             since_ms=min(history.first_read_ms.values(), default=0),
+            compared=tuple(
+                kind
+                for kind in ChangeKind
+                if any(it.startswith(f"{kind} ") for it in history.parts)
+            ),
         )
+
+    def changed_paths(self) -> dict[str, PathAccess]:
+        """Return the current state of each path that has a recent change of its owner or mode."""
+        changes = self.histories[HOST].changes if HOST in self.histories else []
+        paths = (it.permissions.after.path for it in changes if it.permissions)
+        parts = (self._parts.get((HOST, ChangeKind.OTHER, it)) for it in paths)
+        return {it.name: it.use.access for it in parts if it and it.use}
 
     def gaps(self) -> list[str]:
         """Return one sentence for each part whose changes are not recorded or cannot be undone."""
@@ -298,6 +323,13 @@ class ChangeTracker:
             is_dated = is_recent and (old is None or part.changed_ms > old.changed_ms)
             at_ms = min(part.changed_ms, now_ms) if is_dated else now_ms
             self._hold(_Difference(key, part, at_ms or now_ms, observer), now_ms)
+
+    def _forget_part(self, key: PartKey) -> None:
+        self._held.pop(key, None)
+        self._rates.pop(key, None)
+        if self._parts.pop(key, None):
+            del self.histories[key[0]].parts[slot_of(key)]
+            self.output.services.add(key[0])
 
     def _see_removal(self, key: PartKey, observer: str, now_ms: int) -> None:
         if key in self._parts:
@@ -378,7 +410,9 @@ class ChangeTracker:
             history.has_unfinished_undo &= is_ours
             history.enter(state, parts, min(times.values()))
         is_restorable = history.can_restore(before, self._created(history.service))
-        differences.sort(key=lambda it: (it.key not in restorable, _KIND_ORDER[it.key[1]], it.key))
+        urgent = {it.key for it in differences if it.new and it.new.use and it.new.use.locked_out}
+        urgent |= restorable
+        differences.sort(key=lambda it: (it.key not in urgent, _KIND_ORDER[it.key[1]], it.key))
         # A schema change must be in the ledger whatever else has changed.
         further = [
             it for it in differences[MAX_CHANGES_PER_READING:] if it.key[1] is not ChangeKind.SCHEMA
@@ -438,11 +472,17 @@ class ChangeTracker:
         part = new or old
         assert part is not None
         is_ours = is_ours and part.kind not in {ChangeKind.PACKAGE, ChangeKind.SCHEMA}
+        is_ours &= part.service != HOST or part.use is not None
         is_ours |= new is not None and new.is_undo
         author = self._label(new.author, MAX_VERSION_CHARS) if new and not is_ours else ""
         name, diff = self._label(part.name), masked_diff(old, new, self._redact)
         by = ChangeInitiator.DEPLOYMENT if part.owner else ChangeInitiator.UNKNOWN
-        undo = self._label(old.undo_command, MAX_COMMAND_CHARS + 1) if old else ""
+        permissions, undo = None, old.undo_command if old else ""
+        if old and old.use and new and new.use:
+            permissions = PermissionChange(old.use.access, new.use)
+            if not restore_obstacle(new.use.access, old.use.access):
+                undo = restore_command(part.name, new.use.access, old.use.access)
+        undo = self._label(undo, MAX_COMMAND_CHARS + 1)
         return Change(
             record=ChangeObserved(
                 service=ServiceName(part.service),
@@ -469,6 +509,7 @@ class ChangeTracker:
             owner=part.owner,
             node=self._node,
             undo_step=undo_step(new, old, lambda it: self._label(it, MAX_STEP_CHARS)),
+            permissions=permissions,
         )
 
     def _with_further(self, change: Change, further: Sequence[_Difference]) -> Change:

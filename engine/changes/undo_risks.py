@@ -10,6 +10,8 @@ BUILD_OUTPUT = "build-output"
 DATA_STORE_VERSION = "data-store-version"
 LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
+PATH_PERMISSIONS = "path-permissions"
+"""Marks an undo that restores only the owner and mode of one path."""
 SUBMODULES = "submodules"
 UNCOMPARED_RELEASE = "uncompared-release"
 UNTESTED_CONFIGURATION = "untested-configuration"
@@ -37,6 +39,10 @@ _WORDING = {
     MOUNTS: _Wording(
         "the undo changes which volumes or directories are mounted",
         "The service may no longer see the data that it has written since the change.",
+    ),
+    PATH_PERMISSIONS: _Wording(
+        "the fix changes the owner or mode of a path",
+        "If the change was intended, users that it locked out get access again.",
     ),
     SUBMODULES: _Wording(
         "the undo changes a git submodule",

@@ -13,6 +13,7 @@ import structlog
 
 from engine.changes.diffs import MAX_NAME_CHARS
 from engine.changes.history import NO_STATE
+from engine.changes.machine.subjects import HOST
 from engine.changes.masking import mask_label
 from engine.changes.model import Change, ChangeReport, JudgedChange
 from engine.changes.settings import ChangesConfig
@@ -37,6 +38,7 @@ from engine.core.codec import Malformed, encode
 from engine.core.interfaces import Bus
 from engine.core.types import (
     AuthorId,
+    ChangeInitiator,
     ChangeKind,
     ChangeObserved,
     ChangeVerdict,
@@ -227,8 +229,9 @@ class ChangeIntake:
         if self._error or not (node or author == "actuator"):
             return  # Without a receipt, the sender keeps the changes and sends them again.
         for change in changes:
-            if change.node == node and self._node_of(change.record.service) == node:
-                self._write(partial(ChangeLog.add, change=change))
+            service = change.record.service
+            if change.node == node and (service == HOST or self._node_of(service) == node):
+                self._write(partial(self._store_reported, change))
         self._receipts.append(batch_digest(raw))
         self._wake.set()
 
@@ -241,7 +244,29 @@ class ChangeIntake:
         # The diffs follow over the bus. This copy also refills a change log that was lost.
         if before is None or before.changes != report.changes:
             for change in set(report.changes).difference(before.changes if before else ()):
-                self._write(partial(ChangeLog.add, change=change))
+                self._write(partial(self._store_reported, change))
+
+    def _store_reported(self, change: Change, change_log: ChangeLog) -> None:
+        """Store a machine's change. The ledger has neither a verdict nor an undo for those of the host."""
+        change_log.add(change)
+        record, restored = change.record, change.permissions
+        if record.service != HOST:
+            return
+        verdict = ChangeVerdict.INCONCLUSIVE
+        change_log.set_verdict(change.id, verdict, Reason.HOST_CHANGE.value, (), record.at_ms)
+        if restored and isinstance(record, ChangeObserved) and record.by is ChangeInitiator.SWARM:
+            for it in (entry.change for entry in self.recent):
+                is_earlier = (it.node, it.name) == (
+                    change.node,
+                    change.name,
+                ) and it.record.at_ms < record.at_ms
+                if (
+                    is_earlier
+                    and it.permissions
+                    and it.permissions.before.permissions == restored.after.access.permissions
+                ):
+                    change_log.set_reverted(it.id, record.at_ms)
+                    break
 
     def _see_status(self, status: FleetStatus) -> None:
         fleet = self._machine.manifest

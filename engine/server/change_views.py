@@ -73,9 +73,16 @@ class ChangeViews:
             since_ms = max(since_ms, recent[-1].change.record.at_ms)
         names = (it.name for it in self._machine.manifest.service)
         reports = self._reports()
-        states = (reports.state(it) for it in names if reports.is_current(it, now_ms))
-        observed = {it.service: max(since_ms, it.since_ms) for it in states if it is not None}
-        return ChangeHistory(changes=self._shown, observed_ms=observed, unreadable=unreadable)
+        states = [
+            it for name in names if reports.is_current(name, now_ms) and (it := reports.state(name))
+        ]
+        return ChangeHistory(
+            changes=self._shown,
+            observed_ms={it.service: max(since_ms, it.since_ms) for it in states},
+            unreadable=unreadable,
+            compared={it.service: it.compared for it in states},
+            host_compared={it.node: it.compared for it in reports.current_reports(now_ms)},
+        )
 
     def warnings(self, history: ChangeHistory | None, now_ms: int) -> tuple[ActiveWarning, ...]:
         """Return the warnings about the unhealthy changes in ``history``."""

@@ -9,16 +9,18 @@ from engine.changes.host.launch import HostService
 from engine.changes.observer import Observer
 from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.packages import PackageObserver
+from engine.changes.read.machine.observers import subject_observers
+from engine.changes.read.machine.permissions import PermissionObserver
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.program_copies import ProgramCopies
 from engine.config.host_services import host_service
-from engine.remediation.resources.bindings import LocalBinding
+from engine.remediation.resources.bindings import Compose, Docker, LocalBinding
 
 
 def host_observers(
     config: ChangesConfig, bindings: Mapping[str, LocalBinding], saved_states: Path | None = None
 ) -> Iterator[Observer]:
-    """Yield the observers of the services under systemd or supervisord, and of plain processes.
+    """Yield the observers of the services under systemd or supervisord, of plain processes, and of their machine.
 
     Copies of the services' executables are kept below the directory ``saved_states``.
     """
@@ -35,6 +37,10 @@ def host_observers(
     if services or unmanaged:
         max_bytes = config.max_programs_mb << 20
         copies = ProgramCopies(saved_states / "programs", max_bytes) if saved_states else None
-        yield HostObserver(services | unmanaged, copies=copies)
-    if services and config.discover:
-        yield PackageObserver(services)
+        yield (files := HostObserver(services | unmanaged, copies=copies))
+        if services and config.discover:
+            yield PackageObserver(services)
+            yield PermissionObserver(files.directories_of)
+    has_containers = any(isinstance(it, Docker | Compose) for it in bindings.values())
+    if config.discover and (services or has_containers):
+        yield from subject_observers()

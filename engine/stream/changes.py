@@ -104,6 +104,10 @@ class ChangeHistory(msgspec.Struct, frozen=True, kw_only=True):
     """By service, since when its changes are observed. A missing service is not observed."""
     unreadable: tuple[str, ...] = ()
     """One sentence for each thing whose changes cannot be seen."""
+    compared: dict[str, tuple[str, ...]] = {}
+    """By service, the kinds of change that are observed."""
+    host_compared: dict[str, dict[str, int]] = {}
+    """By node, the subjects of the machine that are observed, each with since when."""
 
 
 class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
@@ -123,3 +127,5 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
     """If no change is listed, the number of changes of other services in the same time."""
     reminders: tuple[str, ...] = ()
     """What a person must still correct for the incident's undo to last, such as a Compose file."""
+    compared: tuple[str, ...] = ()
+    """If no change is listed, what was compared during ``quiet_ms``, such as ``firewall rules``."""

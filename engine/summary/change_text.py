@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from engine.changes.machine.subjects import HOST
 from engine.changes.model import JudgedChange
 from engine.changes.verdicts.wording import describe_verdict
 from engine.core.installation import COMMAND
@@ -158,7 +159,12 @@ def change_statement(change: ShownChange) -> str:
             text += f" ({change.old_version or '?'} → {change.new_version})"
     elif text.partition(" ")[0] in ("The", "A", "An"):  # Any other first word may be a name.
         text = text[0].lower() + text[1:]
-    return f"{change.service}: {text}"
+    return f"{change_subject(change)}: {text}"
+
+
+def change_subject(change: ShownChange) -> str:
+    """Return the service of a change, or its machine if the change is one of the host."""
+    return f"host {change.node}".rstrip() if change.service == HOST else change.service
 
 
 def verdict_label(change: ShownChange) -> str:

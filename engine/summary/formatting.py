@@ -601,6 +601,8 @@ def describe_change_coverage(account: IncidentSummary) -> list[str]:
     if found.unrelated:
         nothing += " in the affected services or their dependencies"
         sentences.insert(0, f"Other services had {wording.counted(found.unrelated, 'change')}.")
+    if found.compared:
+        sentences.insert(0, f"Compared: {', '.join(found.compared)}.")
     return [f"{nothing} in the {span} before the incident.", *sentences]
 
 

@@ -3,6 +3,7 @@
 from typing import assert_never
 
 from engine.changes.model import SHORT_ID_CHARS
+from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.checks.wording import size
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.action_guards import is_worker_restart
@@ -39,6 +40,9 @@ _CATEGORY_NAMES = {
 def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C901 -- one case an action
     """Return the phrase template for ``action``, followed by the values for its placeholders."""
     match action:
+        case RevertChange(service, change) if PATH_PERMISSIONS in action.risks:
+            phrase = "[restore|restored] the permissions of a path of {} (change {})"
+            return phrase, service, change.hex()[:SHORT_ID_CHARS]
         case RevertChange(service, change):
             return "[revert|reverted] change {} of {}", change.hex()[:SHORT_ID_CHARS], service
         case StopQuery(service, session, end_session=True):

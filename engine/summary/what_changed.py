@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from engine.changes.machine.subjects import HOST
 from engine.changes.verdicts.blame import blamed_changes
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
@@ -21,9 +22,23 @@ SAME_DEPLOYMENT_MS = 30_000
 """Changes of one service that go live within this time of each other are one deployment."""
 MAX_BLAMED = 4
 MAX_OTHERS = 5
+MIN_HOST_CHANGES = 2
+"""The places among those that are kept for changes of the host."""
+FIRST_READING_MS = 30_000
+"""The observers of a machine take their first readings within this time of each other."""
 MAX_UNSEEN = 3
 MAX_NAMED_SERVICES = 6
 _CHANGE_FAULTS = frozenset({FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS})
+_COMPARED_NAMES: dict[str, str] = {
+    ChangeKind.RELEASE: "releases",
+    ChangeKind.ENVIRONMENT: "variables",
+    ChangeKind.UNIT: "service definitions",
+    ChangeKind.CONFIG: "configuration",
+    ChangeKind.PACKAGE: "packages",
+    ChangeKind.SCHEMA: "schemas",
+    ChangeKind.CERTIFICATE: "certificates",
+    ChangeKind.KUBERNETES: "Kubernetes objects",
+}
 
 
 def what_changed(
@@ -39,7 +54,12 @@ def what_changed(
     """
     services = _related_services(incident, machine.manifest, suspects)
     cited = cited_changes(incident, machine.genesis.f)
-    related = [it for it in history.changes if it.service in services or it.id in cited]
+    nodes = {it.place for it in machine.manifest.service if it.name in services}
+    related = [
+        it
+        for it in history.changes
+        if it.service in services or it.id in cited or (it.service == HOST and it.node in nodes)
+    ]
     blamed = sorted((it for it in related if it.id in cited), key=lambda it: cited.index(it.id))
     if not blamed and suspects and suspects[0].kind in _CHANGE_FAULTS:
         blamed = _last_deployment(related, suspects[0].service, since_ms)
@@ -54,15 +74,23 @@ def what_changed(
     observed = [history.observed_ms[it] for it in services if it in history.observed_ms]
     is_quiet = observed and not blamed and not others
     quiet_ms = max(0, min(LOOKBACK_MS, since_ms - max(observed))) if is_quiet else 0
-    elsewhere = (it for it in history.changes if it.service not in services)
+    elsewhere = (it for it in history.changes if it.service not in (*services, HOST))
+    # A series of changes to the host must not push a service's own change off the list.
+    ranked = sorted(others, key=lambda it: it.service == HOST)
+    newest_of_host = [it for it in others if it.service == HOST][:MIN_HOST_CHANGES]
+    listed = {
+        it.id
+        for it in [*newest_of_host, *(it for it in ranked if it not in newest_of_host)][:MAX_OTHERS]
+    }
     return WhatChanged(
         blamed=tuple(blamed),
-        others=tuple(replace(it, diff="") for it in others[:MAX_OTHERS]),
+        others=tuple(replace(it, diff="") for it in others if it.id in listed),
         omitted=max(0, len(others) - MAX_OTHERS),
         quiet_ms=quiet_ms,
         unseen=tuple(_unseen(services, history))[:MAX_UNSEEN],
         unrelated=sum(it.live_ms >= since_ms - quiet_ms for it in elsewhere) if quiet_ms else 0,
         reminders=undo_reminders(blamed, history.changes),
+        compared=_compared(services, nodes, history, since_ms - quiet_ms) if quiet_ms else (),
     )
 
 
@@ -126,6 +154,20 @@ def _last_deployment(
         if newest_ms - it.live_ms <= SAME_DEPLOYMENT_MS and it.verdict != ChangeVerdict.HEALTHY
     ]
     return sorted(deployment, key=lambda it: it.kind != ChangeKind.RELEASE)
+
+
+def _compared(
+    services: Sequence[str], nodes: Iterable[str], history: ChangeHistory, from_ms: int
+) -> tuple[str, ...]:
+    """Return what is compared of ``services``, and what all their machines have compared since ``from_ms``."""
+    kinds = {kind for it in services for kind in history.compared.get(it, ())}
+    machines = [history.host_compared.get(it, {}) for it in sorted(nodes)]
+    subjects = (
+        subject
+        for subject in (machines[0] if machines else ())
+        if all(subject in it and it[subject] <= from_ms + FIRST_READING_MS for it in machines)
+    )
+    return (*(name for kind, name in _COMPARED_NAMES.items() if kind in kinds), *subjects)
 
 
 def _unseen(services: Sequence[str], history: ChangeHistory) -> Iterator[str]:

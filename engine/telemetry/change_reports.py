@@ -70,6 +70,14 @@ class ChangeReports:
         found = self._states.get(service)
         return found[1] if found else None
 
+    def current_reports(self, now_ms: int) -> list[ChangeReport]:
+        """Return the reports of the machines that still send them. They include the machines' own changes."""
+        return [
+            it
+            for node, it in self.reports.items()
+            if now_ms - self._received_ms[node] <= STALE_AFTER_MS
+        ]
+
     def is_current(self, service: str, now_ms: int) -> bool:
         """Check whether the machine that runs ``service`` still sends change reports."""
         found = self._states.get(service)

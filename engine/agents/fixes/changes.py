@@ -1,12 +1,16 @@
 """The remedy that undoes a bad deployment by restoring the state before it. No I/O."""
 
 from collections.abc import Sequence
+from typing import TypeGuard
+
+from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
-from engine.changes.undo_risks import DATA_STORE_VERSION, merged_risks
-from engine.changes.verdicts.blame import Standing, Suspicion
+from engine.changes.undo_risks import DATA_STORE_VERSION, PATH_PERMISSIONS, merged_risks
+from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine.service_changes import find_change
@@ -27,7 +31,7 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
-from engine.diagnosis.hypotheses import change_hypothesis
+from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import deployed_together, judged_release
 from engine.telemetry.sliding_window import SlidingWindow
@@ -39,7 +43,7 @@ _NEVER_REVERTED = frozenset({ChangeKind.PACKAGE, ChangeKind.CERTIFICATE})
 
 
 class RevertRemedy(Remedy):
-    """Reverts a deployment that the agents have judged unhealthy and that explains the incident."""
+    """Reverts an unhealthy deployment that explains the incident, or else a change of permissions."""
 
     actions = (RevertChange,)
     requirement = "a blamed change that this undo reverts"
@@ -48,14 +52,14 @@ class RevertRemedy(Remedy):
         """Return the revert of the deployment that this agent blames, whatever the diagnosis was."""
         blamed = _suspect(view)
         action = _revert(blamed, view) if blamed and _is_justified(blamed, view) else None
-        return [action] if action else []
+        return [*([action] if action else []), *permission_restores(view)]
 
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Add the reverts of the services that got the same release, so that all run the same code.
 
         A service is left out if it would make the plan wait for an approval that ``action`` does not need.
         """
-        blamed = _suspect(view)
+        blamed = None if _restores_permissions(action) else _suspect(view)
         others = _companions(blamed, view) if blamed else []
         mode = _mode((action,), view)
         others = [it for it in others if _mode((action, it), view) is mode]
@@ -63,6 +67,9 @@ class RevertRemedy(Remedy):
 
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that names the blamed changes."""
+        if _restores_permissions(action):
+            evidence = (change_evidence(action.service, action.change),)
+            return Hypothesis(action.service, FaultKind.BAD_SETTINGS, SUSPECTED_PERMILLE, evidence)
         blamed = _suspect(view)
         return suspected if blamed is None else change_hypothesis(blamed, (suspected,))
 
@@ -72,6 +79,13 @@ class RevertRemedy(Remedy):
         """Accept only the revert that this agent would propose itself."""
         if not view.window.changes.is_current(action.service, view.now_ms):
             return AssessmentVerdict.ABSTAIN
+        if _restores_permissions(action):
+            # Agents may differ on which of the services that share the path is failing.
+            own_restores = (replace(it, service=action.service) for it in permission_restores(view))
+            is_same = action in own_restores and not self.is_outdated(
+                action, view.window, view.now_ms
+            )
+            return AssessmentVerdict.ACCEPT if is_same else AssessmentVerdict.ABSTAIN
         blamed = _suspect(view)
         if blamed is not None and _is_justified(blamed, view):
             own = _revert(blamed, view)
@@ -87,6 +101,8 @@ class RevertRemedy(Remedy):
 
     def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the service has changed again, or an unrequested undo has become needless."""
+        if _restores_permissions(action):
+            return is_restore_outdated(action, window, now_ms)
         state = window.changes.state(action.service)
         if not isinstance(action, RevertChange) or state is None:
             return False
@@ -143,6 +159,10 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
             if it.id in blamed.changes
         )
     )
+
+
+def _restores_permissions(action: Repair) -> TypeGuard[RevertChange]:
+    return isinstance(action, RevertChange) and PATH_PERMISSIONS in action.risks
 
 
 def _suspect(view: IncidentView) -> Suspicion | None:

@@ -8,6 +8,7 @@ import structlog
 from msgspec.structs import replace
 
 from engine.changes.history import TrackerOutput
+from engine.changes.machine.subjects import HOST
 from engine.changes.masking import Redactor, mask_label
 from engine.changes.model import Change, EarlierSecrets, ServiceState, StateRisks
 from engine.changes.observer import Part
@@ -71,7 +72,7 @@ class StoredTracker:
 
     def keep_only(self, services: Collection[str]) -> None:
         """Delete the saved states, with their secrets, of all services but ``services``."""
-        for service in self.tracker.histories.keys() - set(services):
+        for service in self.tracker.histories.keys() - {HOST, *services}:
             self.tracker.forget(service)
 
     def save(self, *, always: bool = False) -> None:

@@ -51,3 +51,4 @@ class Reason(StrEnum):
     SUPERSEDED = "superseded"
     UNCLEAR = "unclear"
     NO_READINGS = "no-readings"
+    HOST_CHANGE = "host-change"

@@ -25,6 +25,7 @@ REASONS: Mapping[str, str] = {
     Reason.SUPERSEDED: "Another change followed before this change could be judged.",
     Reason.UNCLEAR: "Some readings are worse than before, but not enough to rule out chance.",
     Reason.NO_READINGS: "The service was not measured at the time of the change.",
+    Reason.HOST_CHANGE: "A change of the host is recorded, but no service is judged by it.",
 }
 UNREQUESTED = "The service keeps running without repeated new errors. No requests were measured."
 UNTIMED = (

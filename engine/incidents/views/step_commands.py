@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from engine.agents.fixes.certificates import certificate_fix_of
 from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import cleanup_of
+from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.checks.datastores.fix_targets import MAX_CLOSED
 from engine.checks.fix_readings import CertificateFix, Cleanup, prune_command, vacuum_command
 from engine.checks.host.cleanup import Category
@@ -28,7 +29,7 @@ from engine.core.types import (
     StopQuery,
 )
 from engine.incidents.views.commands import settings_command
-from engine.incidents.views.undo_commands import undo_command
+from engine.incidents.views.undo_commands import permissions_command, undo_command
 from engine.remediation.resources.bindings import Binding, Systemd
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
 from engine.telemetry.sliding_window import SlidingWindow
@@ -47,6 +48,8 @@ def step_command(
     """
     binding = resources.get(action.service)
     match action:
+        case RevertChange() if PATH_PERMISSIONS in action.risks:
+            return permissions_command(action, window.changes.reports.values() if window else ())
         case RevertChange():
             reported = window.changes.by_id if window is not None else {}
             return undo_command(action, binding, machine, reported)

@@ -1,9 +1,10 @@
 """States what the actuator restores and runs to undo a change. No I/O."""
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
-from engine.changes.model import Change, UndoStep
+from engine.changes.machine.permissions import access_digest, restore_command
+from engine.changes.model import Change, ChangeReport, UndoStep
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
 from engine.core.types import (
@@ -44,6 +45,20 @@ def undo_command(
         if isinstance(it.record, ChangeObserved)
     ]
     return describe_undo(action, binding, changes)
+
+
+def permissions_command(action: RevertChange, reports: Iterable[ChangeReport]) -> str:
+    """Return the command that has the effect of restoring a path's owner and mode."""
+    for report in reports:
+        for change in report.changes:
+            if (found := change.permissions) and change.id == action.change:
+                path = found.after.path
+                current = report.paths.get(path, found.after.access)
+                is_planned = access_digest(path, current) == action.expected
+                return restore_command(
+                    path, current if is_planned else found.after.access, found.before
+                )
+    return f"restore the owner and mode before change {action.change.hex()[:8]}"
 
 
 def describe_undo(action: RevertChange, binding: Binding | None, changes: Sequence[Change]) -> str:

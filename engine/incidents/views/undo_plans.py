@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from engine.changes.machine.subjects import HOST
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
 from engine.core.types import RemediationPlan, RevertChange
@@ -46,6 +47,8 @@ def _undo_phrase(change: ShownChange) -> str:
         to_plain_line(it, MAX_EDIT_CHARS)
         for it in (change.name, change.old_version, change.new_version)
     )
+    if change.service == HOST:
+        return f"restore the owner and mode of {name} (from {new} to {old})"
     # A summary that goes on after the versions is about more than this one part.
     if old and new and change.summary.removesuffix(".").endswith(f" to {change.new_version}"):
         return f"roll {name} back from {new} to {old}"

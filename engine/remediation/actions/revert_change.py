@@ -9,10 +9,17 @@ from typing import TypeVar
 
 import structlog
 
+from engine.changes.machine.subjects import HOST
 from engine.changes.observer import Part
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.saved_states import SavedStates
-from engine.changes.undo_risks import WEAKER_PROTECTION, merged_risks, risk_reason, undo_risks
+from engine.changes.undo_risks import (
+    PATH_PERMISSIONS,
+    WEAKER_PROTECTION,
+    merged_risks,
+    risk_reason,
+    undo_risks,
+)
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.types import Digest, RevertChange
@@ -40,6 +47,7 @@ from engine.remediation.restore.journal import (
     read_journal,
     reverse_steps,
 )
+from engine.remediation.restore.permissions import PermissionRestore
 from engine.remediation.restore.plan import UndoPlan
 from engine.remediation.restore.programs import ProgramRestore
 from engine.remediation.restore.validation import validate
@@ -60,7 +68,10 @@ log = structlog.get_logger()
 
 
 class RevertChangeHandler(ResumableHandler[RevertChange]):
-    """Restores the parts that differ, validates the files, and then restarts or reloads once."""
+    """Restores the parts that differ, validates the files, and then restarts or reloads once.
+
+    An action with the risk ``PATH_PERMISSIONS`` restores only the owner and mode of one path.
+    """
 
     timeout_s = 600.0
     settle_s = 45.0
@@ -88,6 +99,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
 
     async def dry_run(self, action: RevertChange) -> tuple[str, ...]:
         """Check that nothing has changed since the plan was made, and list the steps of the undo."""
+        if path := self._permission_restore(action):
+            return (await asyncio.to_thread(path.describe),)
         changes, status = await self._changes(action), await self._status(action)
         steps = await asyncio.to_thread(_plan, changes, UndoPlan())
         delegated = self._delegated(changes)
@@ -101,6 +114,12 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
 
     async def apply(self, action: RevertChange, context: ActionContext) -> str:
         """Restore the saved state. If that fails halfway, put back what was already restored."""
+        if path := self._permission_restore(action):
+            await asyncio.to_thread(path.describe)
+            async with self._states.reverting(HOST):
+                context.begin()
+                await _to_end(path.apply)
+            return ""
         async with self._one_undo:
             changes = await self._changes(action)
             copies = directory_for_copies(self._copies_dir, context.order)
@@ -120,6 +139,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
 
     async def resume(self, action: RevertChange, context: ActionContext) -> str:
         """Finish or reverse an interrupted undo, according to its journal and the present state."""
+        if PATH_PERMISSIONS in action.risks:
+            return await self.verify(action)
         async with self._one_undo:
             journal = read_journal(self._copies_dir / context.order)
             if journal is None or action.service not in self._bindings:
@@ -229,11 +250,18 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
 
     async def verify(self, action: RevertChange) -> str:
         """Check that the service runs and that the restored parts have their saved state."""
+        if path := self._permission_restore(action):
+            return await asyncio.to_thread(path.failure)
         live = self._parts(action, await self._states.current(action.service))
         expected, restored = (self._parts(action, it) for it in (action.expected, action.restored))
         if names := unrestored_names(live, expected, restored):
             return f"{names[0]} does not have its saved state"
         return "" if (await self._status(action)).alive else "the service did not start"
+
+    def _permission_restore(self, action: RevertChange) -> PermissionRestore | None:
+        if PATH_PERMISSIONS not in action.risks:
+            return None
+        return PermissionRestore(action, self._states.permission_changes(action.change))
 
     async def _changes(self, action: RevertChange) -> list[PartChange]:
         if action.service not in self._bindings:

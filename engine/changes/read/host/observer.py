@@ -79,6 +79,11 @@ class HostObserver(Observer):
             parts=tuple(parts), removed=tuple(removed), unreadable=tuple(unreadable)
         )
 
+    def directories_of(self, service: str) -> list[str]:
+        """Return the directories that a service serves or runs code from, as of its last scan."""
+        scan = self._scans.get(service)
+        return [*scan.search.document_roots, *scan.code_directories] if scan else []
+
     def _refresh(
         self, target: ServiceTarget, context: CheckContext, known: Mapping[PartKey, Part]
     ) -> None:

@@ -1,0 +1,137 @@
+"""Finds the changes of a path's owner or mode whose undo would end an incident. No I/O."""
+
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from engine.agents.fixes.remedy import IncidentView
+from engine.changes.machine.permissions import PathAccess, PathUse, access_digest, restore_obstacle
+from engine.changes.model import RISKS_FORMAT, Change
+from engine.changes.undo_risks import PATH_PERMISSIONS
+from engine.changes.verdicts.blame import Standing
+from engine.core.types import ChangeInitiator, ChangeObserved, RevertChange, ServiceName
+from engine.diagnosis.scope import initial_services
+from engine.symptoms.change_suspects import suspected
+from engine.telemetry.sliding_window import SlidingWindow
+
+PATH_CHECK = "walk.path"
+"""The check that confirms, by a test as the service's user, that a path is the cause."""
+ONSET_MS = 300_000
+"""Without that check, the failure must begin within this time after the change."""
+DATING_ERROR_MS = 15_000
+"""A change may be dated this long after the first failure that it caused."""
+
+
+class _Restorable(NamedTuple):
+    """A change of permissions that is still in effect."""
+
+    change: Change
+    use: PathUse
+    current: PathAccess
+    earlier: PathAccess
+
+    def action(self, service: str) -> RevertChange:
+        path = self.use.path
+        expected, restored = (access_digest(path, it) for it in (self.current, self.earlier))
+        return RevertChange(
+            ServiceName(service), self.change.id, expected, restored, risks=(PATH_PERMISSIONS,)
+        )
+
+    @property
+    def services(self) -> tuple[str, ...]:
+        return (*self.use.services, *self.use.locked_out)
+
+
+def permission_restores(view: IncidentView) -> list[RevertChange]:
+    """Return the justified restores, with those that a test has confirmed first.
+
+    Timing is never enough: a test must name the path, or a failing service must have lost access.
+    """
+    window, manifest = view.window, view.machine.manifest
+    if view.machine.law.catalogue.fold < RISKS_FORMAT:
+        return []  # This ledger cannot make the plan wait for an approval.
+    if not (restorable := list(_restorable(window, view.now_ms))):
+        return []
+    decision = view.diagnosis()
+    leading = next(iter(decision.causes), decision.symptom)
+    failing = {*initial_services(view.incident, manifest), *([leading.service] if leading else [])}
+    by_path: dict[tuple[str, str], list[_Restorable]] = {}
+    for it in restorable:
+        by_path.setdefault((it.change.node, it.use.path), []).append(it)
+    confirmed, suspects = list[RevertChange](), list[RevertChange]()
+    for changes in by_path.values():
+        # The last healthy state is the one before the first change that explains the failure.
+        first = next((it for it in changes if _precedes_failure(it, view)), None)
+        it = first or changes[-1]
+        known = [name for name in it.services if manifest.spec(name) is not None]
+        tested_for = _tested_for(it, window, view.now_ms)
+        if not known or failing.isdisjoint((*known, *tested_for)):
+            continue
+        action = it.action(next((name for name in known if name in failing), known[0]))
+        if tested_for:
+            confirmed.append(action)
+        elif first and not _has_rival(it, view):
+            suspects.append(action)
+    return [*confirmed, *suspects]
+
+
+def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the path has changed again, or a deployment has become the better suspect."""
+    if not window.changes.is_current(action.service, now_ms):
+        return False
+    found = next(
+        (it for it in _restorable(window, now_ms) if it.action(action.service) == action), None
+    )
+    if found is None or action.service not in found.services:
+        return True
+    is_blamed = any(it.standing is Standing.BLAMED for it in suspected(window, found.services))
+    return is_blamed and not _tested_for(found, window, now_ms)
+
+
+def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
+    for report in window.changes.current_reports(now_ms):
+        for change in report.changes:
+            record, permissions = change.record, change.permissions
+            is_own = isinstance(record, ChangeObserved) and record.by is ChangeInitiator.SWARM
+            current = permissions and report.paths.get(permissions.after.path)
+            if is_own or not (permissions and current):
+                continue
+            earlier = current.with_permissions_of(permissions.before)
+            if earlier != current and not restore_obstacle(current, earlier):
+                yield _Restorable(change, permissions.after, current, earlier)
+
+
+def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Collection[str]:
+    """Return the services of the findings that confirm the changed path as a cause."""
+    wanted = ("path", found.use.path, found.change.node)
+    return [
+        service
+        for it in window.checks.critical(now_ms)
+        if it.check.id == PATH_CHECK
+        and ((named := it.recorded.object).kind, named.name, named.node) == wanted
+        for service in (it.service, *it.affected)
+    ]
+
+
+def _precedes_failure(found: _Restorable, view: IncidentView) -> bool:
+    """Check whether a service lost access just before the failure began, and has not regained it."""
+    now, then = found.current, found.use.access
+    is_in_effect = (now.uid, now.gid) == (then.uid, then.gid) and not now.mode & ~then.mode
+    critical = view.window.checks.critical(view.now_ms)
+    onset_ms = min(
+        (it.onset_ms for it in critical if it.service in found.services), default=view.now_ms
+    )
+    is_timely = -DATING_ERROR_MS <= onset_ms - found.change.record.at_ms <= ONSET_MS
+    return bool(found.use.locked_out) and is_in_effect and is_timely
+
+
+def _has_rival(found: _Restorable, view: IncidentView) -> bool:
+    """Check whether a deployment, a confirmed finding or an ordinary crash may explain the failure."""
+    window, services = view.window, found.services
+    if suspected(window, services) or view.diagnosis().deployment:
+        return True
+    if view.cause is not None and view.cause.is_confirmed:
+        return True
+    # A restart needs no approval, and shows whether the service can still start.
+    return len(view.incident.attempts) == 1 and any(
+        window.dead_for(ServiceName(it), view.now_ms)[0] for it in services
+    )

@@ -1,0 +1,42 @@
+"""The subjects that are compared on a machine, and the files that belong to each. No I/O."""
+
+HOST = "@host"
+"""Stands for the service in a change of a machine. Such a change is not judged or put in the ledger."""
+
+MOUNTS = "mounts"
+FIREWALL = "firewall rules"
+NAME_RESOLUTION = "name resolution"
+SCHEDULED_JOBS = "scheduled jobs"
+LANGUAGE_PACKAGES = "language packages"
+PERMISSIONS = "permissions"
+
+RESOLVER_FILES = (
+    "/etc/hosts",
+    "/etc/resolv.conf",
+    "/etc/nsswitch.conf",
+    "/etc/systemd/resolved.conf",
+    "/etc/systemd/resolved.conf.d/*.conf",
+    "/run/systemd/resolve/resolv.conf",
+)
+USER_CRONTABS = ("/var/spool/cron/crontabs/*", "/var/spool/cron/*")
+CRON_SCRIPTS = tuple(f"/etc/cron.{it}/*" for it in ("hourly", "daily", "weekly", "monthly"))
+JOB_FILES = (
+    "/etc/crontab",
+    "/etc/anacrontab",
+    "/etc/cron.d/*",
+    *CRON_SCRIPTS,
+    *USER_CRONTABS,
+    "/etc/systemd/system/*.timer",
+    "/etc/systemd/system/*.timer.d/*.conf",
+    "/etc/systemd/system/timers.target.wants/*.timer",
+)
+PACKAGE_DIRECTORIES = (
+    "/usr/lib*/python3*/*-packages",
+    "/usr/local/lib*/python3*/*-packages",
+    "/usr/lib/node_modules",
+    "/usr/local/lib/node_modules",
+    "/var/lib/gems/*/specifications",
+    "/usr/share/gems/specifications",
+    "/usr/local/share/gems/specifications",
+    "/usr/local/lib/ruby/gems/*/specifications",
+)
