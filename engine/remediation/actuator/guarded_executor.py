@@ -128,7 +128,8 @@ class GuardedExecutor:
         if failure:
             log.warning("change_failed", service=action.service, why=failure)
             return ExecutorReport(OutcomeKind.UNKNOWN, None, _ledger_text(failure))
-        status = await self._reader.look(action.service) if handler.replaces_process else None
+        has_process = handler.replaces_process and self._reader.manages(action.service)
+        status = await self._reader.look(action.service) if has_process else None
         return ExecutorReport(OutcomeKind.DONE, status.generation if status else None)
 
     def _context(self, key: ActionKey, action: GuardedAction) -> ActionContext:
