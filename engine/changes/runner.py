@@ -303,10 +303,8 @@ class ChangeRecorder:
         return tuple(change for _, change in kept)
 
     def _compared_subjects(self) -> dict[str, int]:
-        history = self._tracker.histories.get(HOST)
-        since_ms = history.first_read_ms if history else {}
-        names = (it.observer.name for it in self._runs if it.is_complete and not it.error)
-        return {it: since_ms[it] for it in names if it in since_ms}
+        runs = (it for it in self._runs if it.is_complete and not it.error)
+        return self._tracker.compared_since(it.observer.name for it in runs)
 
     def _unreadable(self) -> tuple[str, ...]:
         sentences = [

@@ -250,6 +250,11 @@ class ChangeTracker:
             ),
         )
 
+    def compared_since(self, observers: Iterable[str]) -> dict[str, int]:
+        """Return since when each of these observers of the machine has been read, unless it is ignored."""
+        since_ms = self.histories[HOST].first_read_ms if HOST in self.histories else {}
+        return {it: since_ms[it] for it in observers if it in since_ms and not self._ignores(it)}
+
     def changed_paths(self) -> dict[str, PathAccess]:
         """Return the current state of each path that has a recent change of its owner or mode."""
         changes = self.histories[HOST].changes if HOST in self.histories else []

@@ -54,6 +54,10 @@ class RevertRemedy(Remedy):
         action = _revert(blamed, view) if blamed and _is_justified(blamed, view) else None
         return [*([action] if action else []), *permission_restores(view)]
 
+    def suspect(self, view: IncidentView) -> Hypothesis | None:
+        """Return the change of permissions that explains an incident for which no service is suspected."""
+        return next(map(_permissions_hypothesis, permission_restores(view)), None)
+
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Add the reverts of the services that got the same release, so that all run the same code.
 
@@ -68,8 +72,7 @@ class RevertRemedy(Remedy):
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that names the blamed changes."""
         if _restores_permissions(action):
-            evidence = (change_evidence(action.service, action.change),)
-            return Hypothesis(action.service, FaultKind.BAD_SETTINGS, SUSPECTED_PERMILLE, evidence)
+            return _permissions_hypothesis(action)
         blamed = _suspect(view)
         return suspected if blamed is None else change_hypothesis(blamed, (suspected,))
 
@@ -163,6 +166,11 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
 
 def _restores_permissions(action: Repair) -> TypeGuard[RevertChange]:
     return isinstance(action, RevertChange) and PATH_PERMISSIONS in action.risks
+
+
+def _permissions_hypothesis(action: RevertChange) -> Hypothesis:
+    evidence = (change_evidence(action.service, action.change),)
+    return Hypothesis(action.service, FaultKind.BAD_SETTINGS, SUSPECTED_PERMILLE, evidence)
 
 
 def _suspect(view: IncidentView) -> Suspicion | None:

@@ -8,6 +8,7 @@ from engine.changes.machine.permissions import PathAccess, PathUse, access_diges
 from engine.changes.model import RISKS_FORMAT, Change
 from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.changes.verdicts.blame import Standing
+from engine.consensus.cluster.finding_refs import object_name
 from engine.core.types import ChangeInitiator, ChangeObserved, RevertChange, ServiceName
 from engine.diagnosis.scope import initial_services
 from engine.symptoms.change_suspects import suspected
@@ -102,7 +103,7 @@ def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
 
 def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Collection[str]:
     """Return the services of the findings that confirm the changed path as a cause."""
-    wanted = ("path", found.use.path, found.change.node)
+    wanted = ("path", object_name("path", found.use.path), found.change.node)
     return [
         service
         for it in window.checks.critical(now_ms)

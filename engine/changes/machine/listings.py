@@ -60,7 +60,8 @@ def iptables_lines(dump: str) -> Iterator[str]:
             yield f"{table} -P {words[0][1:]} DROP"
         elif line.startswith("-A ") and line != f"-A {_DOCKER_USER} -j RETURN":
             rule = f"{table} {line}"
-            if not _MANAGED.search(rule.replace(f"-A {_DOCKER_USER} ", "")):
+            is_users = words[1:2] == [_DOCKER_USER] and "incident-commander" not in line
+            if is_users or not _MANAGED.search(rule):
                 yield rule
 
 

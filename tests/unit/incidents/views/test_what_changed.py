@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from controlroom.shared.command_rules import describe_plan
 from engine.assistant.mcp_tools.formatting import format_fleet_state
+from engine.changes.machine.subjects import HOST
 from engine.changes.model import Change, JudgedChange
 from engine.changes.observer import ChangeOwner
 from engine.consensus.state_machine import IncidentStatus
@@ -160,6 +161,37 @@ def test_nothing_changed_is_claimed_only_for_what_was_observed(failing: FailingS
     assert answer(history(hidden=DB)) == (
         "No change was seen in the 24 hours before the incident. Changes of db cannot be seen."
     )
+
+
+def test_nothing_changed_names_what_was_compared_for_the_whole_time(failing: FailingSite) -> None:
+    changes = replace(
+        history(),
+        compared={WEB: ("config", "release"), "unrelated": ("schema",)},
+        host_compared={"": {"mounts": 1, "firewall rules": BEGAN_MS}, "far": {"scheduled jobs": 1}},
+    )
+    assert facts(failing, changes)[FieldLabel.CHANGES] == (
+        "Nothing changed in the 24 hours before the incident. "
+        "Compared: releases, configuration, mounts."
+    )
+
+
+def test_the_changes_of_the_incidents_host_are_listed_beside_those_of_its_services(
+    failing: FailingSite,
+) -> None:
+    def of_host(node: str, at_ms: int) -> JudgedChange:
+        found = entry(HOST, at_ms, HEALTHY)
+        summary = f"/etc/{node or 'here'}{at_ms} changed"
+        return replace(found, change=replace(found.change, node=node, summary=summary))
+
+    here = [of_host("", BEGAN_MS - it) for it in range(8)]
+    found = facts(
+        failing, history(*here, of_host("far", BEGAN_MS), entry(DB, BEGAN_MS - HOUR_MS, HEALTHY))
+    )
+
+    assert FieldLabel.BLAMED not in found
+    assert found[FieldLabel.CHANGES].startswith("host: /etc/here")
+    assert "db: " in found[FieldLabel.CHANGES]
+    assert "far" not in found[FieldLabel.CHANGES]
 
 
 def test_the_next_step_for_a_package_is_its_undo_command(failing: FailingSite) -> None:

@@ -1,0 +1,135 @@
+"""When the agents propose to restore the owner or mode of a path."""
+
+import stat
+
+from msgspec.structs import replace
+
+from engine.changes.machine.permissions import (
+    PathAccess,
+    PathUse,
+    PermissionChange,
+    access_digest,
+)
+from engine.changes.machine.subjects import HOST
+from engine.changes.model import Change, ChangeReport
+from engine.changes.undo_risks import PATH_PERMISSIONS
+from engine.checks.model import CheckedObject
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import (
+    ChangeKind,
+    ChangeObserved,
+    Digest,
+    ObjectRef,
+    PlanOutdated,
+    RevertChange,
+    ServiceName,
+)
+from engine.telemetry.probe_failures import status_reason
+from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, WEB
+from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
+
+PATH = "/run/web"
+PATH_TEST = replace(DISK, id="walk.path")
+
+
+def directory(mode: int) -> PathAccess:
+    return PathAccess(1_000, 1_000, stat.S_IFDIR | mode, 1, 1)
+
+
+class SiteWithSocket(DeployedSite):
+    """A site whose proxy reaches ``web`` through a socket in ``PATH``."""
+
+    access = directory(0o755)
+    host_changes: tuple[Change, ...] = ()
+
+    def chmod(self, mode: int, locked_out: tuple[str, ...] = (PROXY,)) -> None:
+        before, self.access = self.access, directory(mode)
+        use = PathUse(path=PATH, access=self.access, services=(WEB,), locked_out=locked_out)
+        state, ref = Digest(b"host"), ObjectRef("other", PATH)
+        record = ChangeObserved(ServiceName(HOST), ChangeKind.OTHER, ref, state, state, self.now_ms)
+        change = Change(
+            record=record, name=PATH, summary="", permissions=PermissionChange(before, use)
+        )
+        self.host_changes += (change,)
+
+    def fail(self, seconds: int = 60) -> None:
+        self.traffic.respond, self.probe_failure = lambda *_: (502, 1), status_reason(502)
+        self.run(seconds)
+
+    @property
+    def restores(self) -> set[RevertChange]:
+        reverts = (it for it in self.actions if isinstance(it, RevertChange))
+        return {it for it in reverts if PATH_PERMISSIONS in it.risks}
+
+    def _report(self) -> ChangeReport:
+        report = super()._report()
+        changes = (*report.changes, *self.host_changes)
+        return replace(report, changes=changes, paths={PATH: self.access})
+
+
+def test_the_mode_before_the_failure_is_proposed_and_needs_approval() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o750)
+    site.run(2)
+    site.chmod(0o700)
+    site.fail()
+    assert {it.restored for it in site.restores} == {access_digest(PATH, directory(0o755))}
+    assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
+
+
+def test_the_plan_is_withdrawn_once_somebody_has_corrected_the_mode() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o700)
+    site.fail()
+    site.chmod(0o711, locked_out=())
+    site.run(20)
+    assert any(isinstance(it, PlanOutdated) for it in site.submitted)
+    assert len(site.restores) == 1
+
+
+def test_timing_alone_proposes_nothing() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o751, locked_out=())
+    site.fail()
+    assert site.incidents
+    assert not site.restores
+
+
+def test_a_change_with_which_the_site_stayed_healthy_is_not_undone() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o700)
+    site.run(400, step_s=4)
+    site.fail()
+    assert site.incidents
+    assert not site.restores
+
+
+def test_a_test_of_the_path_justifies_the_fix_of_any_change() -> None:
+    site = SiteWithSocket()
+    for window in site.windows:
+        window.checks.definitions = {**window.checks.definitions, PATH_TEST.id: PATH_TEST}
+    site.chmod(0o751, locked_out=())
+    site.run(400, step_s=4)
+    site.find(PATH_TEST, WEB, object=CheckedObject("path", PATH))
+    site.fail()
+    assert len(site.restores) == 1
+
+
+def test_another_confirmed_cause_comes_first() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o700)
+    site.find(LOCK, DB)
+    site.fail()
+    assert site.cause.service == DB
+    assert not site.restores
+
+
+def test_a_bad_release_is_undone_as_quickly_as_without_the_change() -> None:
+    def seconds_until_undo(site: SiteWithSocket) -> int:
+        site.deploy(breaks_one_page)
+        return site.run_until(lambda: site.actions, 90)
+
+    changed = SiteWithSocket()
+    changed.chmod(0o700)
+    assert seconds_until_undo(changed) == seconds_until_undo(SiteWithSocket())
+    assert not changed.restores
