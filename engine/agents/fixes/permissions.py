@@ -23,12 +23,14 @@ DATING_ERROR_MS = 15_000
 
 
 class _Restorable(NamedTuple):
-    """A change of permissions that is still in effect."""
+    """A change of permissions whose earlier state can be restored."""
 
     change: Change
     use: PathUse
     current: PathAccess
     earlier: PathAccess
+    has_lasted: bool
+    """Whether no later state of the path has granted more than this change left."""
 
     def action(self, service: str) -> RevertChange:
         path = self.use.path
@@ -63,6 +65,8 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
         # The last healthy state is the one before the first change that explains the failure.
         first = next((it for it in changes if _precedes_failure(it, view)), None)
         it = first or changes[-1]
+        if _is_no_wider(it.earlier, it.current):
+            continue  # Only access was granted, perhaps by a person who is fixing the failure.
         known = [name for name in it.services if manifest.spec(name) is not None]
         tested_for = _tested_for(it, window, view.now_ms)
         if not known or failing.isdisjoint((*known, *tested_for)):
@@ -90,7 +94,7 @@ def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int
 
 def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
     for report in window.changes.current_reports(now_ms):
-        for change in report.changes:
+        for index, change in enumerate(report.changes):
             record, permissions = change.record, change.permissions
             is_own = isinstance(record, ChangeObserved) and record.by is ChangeInitiator.SWARM
             current = permissions and report.paths.get(permissions.after.path)
@@ -98,7 +102,15 @@ def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
                 continue
             earlier = current.with_permissions_of(permissions.before)
             if earlier != current and not restore_obstacle(current, earlier):
-                yield _Restorable(change, permissions.after, current, earlier)
+                use, later = permissions.after, (it.permissions for it in report.changes[index:])
+                states = (it.after.access for it in later if it and it.after.path == use.path)
+                has_lasted = all(_is_no_wider(it, use.access) for it in (*states, current))
+                yield _Restorable(change, use, current, earlier, has_lasted)
+
+
+def _is_no_wider(state: PathAccess, other: PathAccess) -> bool:
+    """Check whether ``state`` has the owner of ``other``, and grants nothing that ``other`` does not."""
+    return (state.uid, state.gid) == (other.uid, other.gid) and not state.mode & ~other.mode
 
 
 def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Collection[str]:
@@ -115,14 +127,12 @@ def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Colle
 
 def _precedes_failure(found: _Restorable, view: IncidentView) -> bool:
     """Check whether a service lost access just before the failure began, and has not regained it."""
-    now, then = found.current, found.use.access
-    is_in_effect = (now.uid, now.gid) == (then.uid, then.gid) and not now.mode & ~then.mode
     critical = view.window.checks.critical(view.now_ms)
     onset_ms = min(
         (it.onset_ms for it in critical if it.service in found.services), default=view.now_ms
     )
     is_timely = -DATING_ERROR_MS <= onset_ms - found.change.record.at_ms <= ONSET_MS
-    return bool(found.use.locked_out) and is_in_effect and is_timely
+    return bool(found.use.locked_out) and found.has_lasted and is_timely
 
 
 def _has_rival(found: _Restorable, view: IncidentView) -> bool:

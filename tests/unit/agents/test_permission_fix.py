@@ -87,6 +87,15 @@ def test_the_plan_is_withdrawn_once_somebody_has_corrected_the_mode() -> None:
     assert len(site.restores) == 1
 
 
+def test_a_change_that_was_taken_back_is_not_blamed_for_its_repetition() -> None:
+    site = SiteWithSocket()
+    for mode, locked_out in ((0o700, (PROXY,)), (0o755, ()), (0o700, (PROXY,))):
+        site.run(10)
+        site.chmod(mode, locked_out)
+    site.fail()
+    assert {it.change for it in site.restores} == {site.host_changes[-1].id}
+
+
 def test_timing_alone_proposes_nothing() -> None:
     site = SiteWithSocket()
     site.chmod(0o751, locked_out=())
@@ -112,7 +121,9 @@ def test_a_test_of_the_path_justifies_the_fix_of_any_change() -> None:
     site.run(400, step_s=4)
     site.find(PATH_TEST, WEB, object=CheckedObject("path", PATH))
     site.fail()
-    assert len(site.restores) == 1
+    site.chmod(0o755, locked_out=())  # The finding outlasts a person's correction for a moment.
+    site.run(20)
+    assert {it.restored for it in site.restores} == {access_digest(PATH, directory(0o755))}
 
 
 def test_another_confirmed_cause_comes_first() -> None:

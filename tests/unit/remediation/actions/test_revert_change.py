@@ -81,6 +81,9 @@ class Site:
     def has_migration(self, service, first, second):
         return self.migrated
 
+    def permission_changes(self, change):
+        return ()
+
     @asynccontextmanager
     async def reverting(self, service):
         yield
