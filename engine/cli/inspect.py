@@ -85,7 +85,8 @@ def run(args: argparse.Namespace) -> int:
     from msgspec import to_builtins
     from msgspec.structs import replace
 
-    from engine.checks.printing import overall_status, report_data, report_lines
+    from engine.changes.machine.recent import describe_host_changes
+    from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
     from engine.checks.settings import ChecksConfig
     from engine.config.loader import read_settings
     from engine.core.codec import Malformed
@@ -108,12 +109,15 @@ def run(args: argparse.Namespace) -> int:
     except Malformed as error:
         raise CommandError(printable(str(error)), exit_code=COULD_NOT_RUN) from None
     names = [it.name for it in found.services]
+    status, now_ms = overall_status(found.report), found.report.at_ms
     if args.json:
-        walks = to_builtins(found.walks)
-        print(json.dumps(report_data(found.report, names) | {"walks": walks}, indent=2))
+        added = to_builtins({"walks": found.walks, "host_changes": found.changes})
+        print(json.dumps(report_data(found.report, names) | added, indent=2))
     else:
         *findings, summary = report_lines(found.report, verbose=args.verbose)
         services = f"Services: {', '.join(names) or 'none found'}."
         chains = (line for it in found.walks for line in (*walk_lines(it), ""))
-        print(printable("\n".join((*chains, *findings, services, summary))))
-    return int(overall_status(found.report))
+        is_asked = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
+        changes = (*describe_host_changes(found.changes, now_ms), "") if is_asked else ()
+        print(printable("\n".join((*chains, *changes, *findings, services, summary))))
+    return int(status)

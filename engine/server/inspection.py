@@ -8,6 +8,8 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from engine.changes.machine.recent import RecentHostChanges
+from engine.changes.read.machine.recent import recent_host_changes
 from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.host.read import proc
@@ -66,6 +68,7 @@ class Inspection(msgspec.Struct, frozen=True):
     report: CheckReport
     walks: tuple[Walk, ...] = ()
     """The chain of tests for each site or service that is down, or for the requested one."""
+    changes: RecentHostChanges = RecentHostChanges()
 
 
 async def inspect_machine(
@@ -119,7 +122,7 @@ async def inspect_machine(
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
     collectors = (*report.collectors, *_discovery_statuses(results), *unfinished)
     report = replace(report, findings=tuple(findings), collectors=collectors)
-    return Inspection(services, report, tuple(walks))
+    return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms))
 
 
 async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[CollectorStatus]]:

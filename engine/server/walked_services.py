@@ -115,7 +115,7 @@ def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:
     name, sites = service.name, memory.system_map.sites
     mapped = (it for it in memory.system_map.services if it.name == name)
     listeners = tuple(at.address for it in mapped for at in it.listeners)
-    known = [it.address for it in memory.addresses.get(name, ())]
+    known = [it.address for it in memory.addresses.get(name, ()) if it.callees != (name,)]
     # The map has no connection to an address on which nothing listens.
     named = (it for pid in service.pids[:1] for it in sorted(read_mentions(pid)))
     ports = {it.port for it in listeners} - {0}

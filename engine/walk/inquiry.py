@@ -172,7 +172,7 @@ class Inquiry:
 
     def _test_call(self, name: str, address: Address) -> Cause | None:
         """Test a dependency that no error mentions."""
-        is_tested = self._symptom.is_failing and is_local(address)
+        is_tested = self._symptom.is_failing and is_local(address) and not address.path
         if (is_tested or self._system.seems_broken(name, address)) and self.connect(name, address):
             return _unless_old(self.why_unreachable(name, address))
         # An asynchronous server waits for no single socket, so each callee is asked.
@@ -188,8 +188,9 @@ class Inquiry:
             self.steps.append(Step(title, StepResult.FAILED, f"it waits for a lock on {lock[0]}"))
             yield waits.lock_cause(name, *lock)
         for address in waits.connecting_to(processes)[:2]:
-            if self.connect(name, address):
-                yield self.why_unreachable(name, address)
+            if self.connect(name, address) and (cause := self.why_unreachable(name, address)):
+                # A visitor has just given up, and a rule keeps the service waiting.
+                yield replace(cause, is_new=cause.is_new or cause.object.kind == "rule")
         if awaited := waits.awaited_peer(processes):
             peer, target = awaited[0], awaited[0].service or awaited[0].address
             detail = f"{awaited[1]} of {len(waits.workers_of(processes))} workers wait for {target}"

@@ -107,6 +107,8 @@ class FailedVisits(NamedTuple):
     services: tuple[str, ...] = ()
     is_outage: bool = False
     """False if chance, or a scanner's requests, can explain the failures."""
+    has_worked: bool = True
+    """Whether ``route`` has served a visitor before."""
 
 
 class LogLine(NamedTuple):
@@ -159,6 +161,8 @@ class PathTest(NamedTuple):
     """False if the service also has a user that the problem does not affect."""
     age_s: float = math.inf
     """The time since the path changed or, if it is missing, since its directory did."""
+    was_restricted: bool = False
+    """Whether its owner or mode was set later than its content."""
 
 
 class Response(NamedTuple):

@@ -43,4 +43,5 @@ def failed_visits(
         age_s=max(0, now_ms - began_ms) / 1_000,
         services=tuple(dict.fromkeys(filter(None, (it.upstream_service for it in last)))),
         is_outage=sum(len(it) for name, it in current.items() if name in served) >= MIN_FAILURES,
+        has_worked=route in served,
     )

@@ -45,11 +45,11 @@ def walk_site(
     is_outage = visits is not None and visits.is_outage
     if result.is_failure:
         symptom = Symptom(True, result.status in _TIMEOUTS, response.lines, response.processes)
+    elif visits is not None:
+        is_timeout = visits.has_worked and visits.status in _TIMEOUTS
+        symptom = Symptom(is_outage, is_timeout, span_s=visits.age_s + LOG_SLACK_S)
     else:
-        span_s = visits.age_s + LOG_SLACK_S if visits is not None else 0
-        symptom = Symptom(
-            is_outage, visits is not None and visits.status in _TIMEOUTS, span_s=span_s
-        )
+        symptom = Symptom(is_failing=False)
     inquiry = Inquiry(services, system, symptom)
     inquiry.steps += _resolution(site, system)
     cause, is_unreachable = _follow(page, response, inquiry, services, system)

@@ -8,16 +8,15 @@ from engine.changes.machine.permissions import PathAccess, PathUse, access_diges
 from engine.changes.model import RISKS_FORMAT, Change
 from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.changes.verdicts.blame import Standing
+from engine.checks.sites.catalogue import UNUSABLE_PATH
 from engine.consensus.cluster.finding_refs import object_name
 from engine.core.types import ChangeInitiator, ChangeObserved, RevertChange, ServiceName
 from engine.diagnosis.scope import initial_services
 from engine.symptoms.change_suspects import suspected
 from engine.telemetry.sliding_window import SlidingWindow
 
-PATH_CHECK = "walk.path"
-"""The check that confirms, by a test as the service's user, that a path is the cause."""
 ONSET_MS = 300_000
-"""Without that check, the failure must begin within this time after the change."""
+"""Without a test of the path, the failure must begin within this time after the change."""
 DATING_ERROR_MS = 15_000
 """A change may be dated this long after the first failure that it caused."""
 
@@ -119,7 +118,7 @@ def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Colle
     return [
         service
         for it in window.checks.critical(now_ms)
-        if it.check.id == PATH_CHECK
+        if it.check.id == UNUSABLE_PATH.id
         and ((named := it.recorded.object).kind, named.name, named.node) == wanted
         for service in (it.service, *it.affected)
     ]

@@ -1,14 +1,16 @@
 """Read-only access to the firewall rules of a network namespace."""
 
-import os
 import re
 import shlex
-import shutil
-from contextlib import suppress
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
-from engine.changes.access.as_user import SYSTEM_PATH, run_as
+from engine.changes.read.machine.firewall import (
+    has_legacy_tables,
+    iptables_program,
+    program_output,
+    would_load_nftables,
+)
 from engine.checks.datastores.read.processes import local_addresses, network_of
 from engine.walk.firewall import (
     Address,
@@ -20,7 +22,6 @@ from engine.walk.firewall import (
     parse_nftables,
 )
 
-TOOL_TIMEOUT_S = 2.0
 TableCache = dict[tuple[int, int], list[Table]]
 """The rules that have been read, by network namespace and IP version."""
 
@@ -64,58 +65,23 @@ def _is_own_namespace(pid: int) -> bool:
     return not pid or Path(f"/proc/{pid}/ns/net").samefile("/proc/self/ns/net")
 
 
-def _search_path() -> str:
-    return f"{SYSTEM_PATH}:{os.environ.get('PATH', SYSTEM_PATH)}"
-
-
-def _find_program(name: str) -> Path | None:
-    found = shutil.which(name, path=_search_path())
-    return Path(found) if found else None
-
-
 def _output(pid: int, *argv: str) -> str:
-    """Return what a program prints in a network namespace, or "" if it is missing or fails."""
-    if _find_program(argv[0]):
-        command = ["nsenter", "-n", "-t", str(pid), *argv] if pid else argv
-        with suppress(OSError):
-            result = run_as(None, command, TOOL_TIMEOUT_S, variables={"PATH": _search_path()})
-            if result.returncode == 0:
-                return result.stdout.decode(errors="replace")
-    return ""
+    return program_output(pid, *argv) or ""
 
 
 def _read_tables(pid: int, version: int) -> list[Table]:
-    program = "iptables" if version == 4 else "ip6tables"
     tables: list[Table] = []
-    if not _would_load_nftables():
-        tables += _read_iptables(pid, program, "nft")
+    if not would_load_nftables():
+        tables += _read_iptables(pid, iptables_program(version, "nft"))
         if dump := _output(pid, "nft", "-j", "list", "ruleset"):
             tables += parse_nftables(dump, tables)
-    if _has_legacy_tables(pid, version):
-        tables += _read_iptables(pid, program, "legacy")
+    if has_legacy_tables(pid, version):
+        tables += _read_iptables(pid, iptables_program(version, "legacy"))
     return tables
 
 
-def _read_iptables(pid: int, program: str, variant: str) -> list[Table]:
-    """Read one variant's rules, under the plain program name if that variant is the default."""
-    default = _find_program(program)
-    if default is None or ("nft" in default.resolve().name) != (variant == "nft"):
-        program = f"{program}-{variant}"
+def _read_iptables(pid: int, program: str) -> list[Table]:
     return parse_iptables(_output(pid, f"{program}-save"), program)
-
-
-def _would_load_nftables() -> bool:
-    """Check whether nf_tables is a module that is not loaded, in which case it has no rules."""
-    modules = Path("/lib/modules", os.uname().release, "kernel/net/netfilter")
-    return not Path("/sys/module/nf_tables").exists() and any(modules.glob("nf_tables.ko*"))
-
-
-def _has_legacy_tables(pid: int, version: int) -> bool:
-    name = "ip_tables_names" if version == 4 else "ip6_tables_names"
-    try:
-        return bool(Path(f"/proc/{pid or 'self'}/net/{name}").read_bytes())
-    except OSError:
-        return False
 
 
 def _is_local(pid: int, address: Address) -> bool:

@@ -41,6 +41,7 @@ def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> P
         *(problem, str("/" / path), user_name(user.uid), _group(user.gid)),
         attributes="" if is_missing else attributes_of(status),
         age_s=time.time() - status.st_ctime,
+        was_restricted=status.st_ctime > status.st_mtime + 2,
     )
 
 

@@ -44,6 +44,7 @@ from engine.walk.model import (
     Cause,
     ChangedFile,
     LogLine,
+    PathProblem,
     PathTest,
     Process,
     Response,
@@ -128,10 +129,14 @@ class LocalSystem:
         """Check for a firewall rule, or for a socket's file that ``caller`` cannot use."""
         if not address.path:
             return bool(address.port) and self.firewall(caller, address) is not None
-        test = self.test_path(caller, address.path, writes=False)
+        is_absolute = address.path.startswith("/")
+        test = self.test_path(caller, address.path, writes=False) if is_absolute else None
         if test is not None and test.problem is None:
             test = self.test_path(caller, address.path, writes=True)
-        return address.path.startswith("/") and test is not None and test.problem is not None
+        if test is None or test.problem is None:
+            return False
+        # A process may connect before it gives up root, so a socket can be closed to it by design.
+        return test.problem is PathProblem.MISSING or test.was_restricted
 
     def resolve(self, caller: str, host: str) -> tuple[str, ...] | None:
         """Return the addresses of ``host`` for ``caller``, or None if they are unknown."""
