@@ -11,6 +11,7 @@ from engine.incidents.finding_store import FindingStore, StoredFinding, read_fin
 from engine.stream.findings import ShownFinding
 from engine.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
+    has_confirmed_cause,
     is_new_worst,
     ledger_findings,
     reported_finding,
@@ -28,7 +29,7 @@ def _has_new_chain(finding: ShownFinding, stored: ShownFinding) -> bool:
     """Check for the first walk, or the first with a confirmed cause. Others would only repeat it."""
 
     def rank(it: ShownFinding) -> tuple[bool, bool]:
-        return any(line.startswith("Cause (confirmed)") for line in it.chain), bool(it.chain)
+        return has_confirmed_cause(it.chain), bool(it.chain)
 
     return rank(finding) > rank(stored)
 

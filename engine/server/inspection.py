@@ -168,7 +168,6 @@ def _walk_finding(walk: Walk) -> CheckFinding:
         object=CheckedObject("site" if walk.is_site else "service", walk.target),
         service="" if walk.is_site else walk.target,
         summary=f"{walk.summary}.",
-        next_command=walk.cause.next_command if walk.cause is not None else "",
     )
 
 

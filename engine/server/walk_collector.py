@@ -1,5 +1,6 @@
 """Runs the walks of a monitored machine while something fails, and reports their causes as findings."""
 
+import shlex
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -11,6 +12,7 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Re
 from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.sites.catalogue import WALK_CHECKS
 from engine.checks.sites.settings import SiteConfig
+from engine.core.installation import COMMAND
 from engine.server.machine_walks import run_walks
 from engine.server.walked_services import walk_inputs
 from engine.topology.health import Availability
@@ -137,7 +139,7 @@ def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator
                 severity=FindingSeverity.CRITICAL,
                 object=cause.object,
                 summary=cause.summary,
-                next_command=cause.next_command,
+                next_command=f"{COMMAND} inspect {shlex.quote(walk.target)}",
                 service=service,
                 affected=tuple(it for it in affected if it != service),
                 chain=chain.lines,

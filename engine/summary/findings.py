@@ -122,8 +122,15 @@ def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:
 def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> list[str]:
     """Return the hops of a failing request. The walk's own verdict is omitted beside a confirmed cause."""
     chain = next((it.chain for it in findings if it.chain), ())
-    verdicts = ("Cause", "Next: ") if is_confirmed else ("Cause: unknown",)
-    return [it for it in chain if not it.startswith(verdicts)]
+    omitted = ["Cause" if is_confirmed else "Cause: unknown"]
+    if is_confirmed and not has_confirmed_cause(chain):
+        omitted.append("Next: ")
+    return [it for it in chain if not it.startswith(tuple(omitted))]
+
+
+def has_confirmed_cause(chain: Sequence[str]) -> bool:
+    """Check whether a printed walk ends in a confirmed cause."""
+    return any(it.startswith("Cause (confirmed)") for it in chain)
 
 
 def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:

@@ -311,7 +311,7 @@ class LocalSystem:
 
 def _rule_cause(rule: BlockingRule, summary: str, service: str, *, is_confirmed: bool) -> Cause:
     subject = CheckedObject("rule", rule.text)
-    command = (is_confirmed and rule.delete_command) or rule.list_command
+    command = rule.list_command  # To delete the rule could open a database to the internet.
     return Cause(is_confirmed, subject, summary, command, (service,), check=BLOCKED_CONNECTION.id)
 
 
