@@ -222,6 +222,11 @@ def ranked(*hypotheses, watched_ms=0, due_ms=0, **facts):
         ),
         (ranked(SLOW, has_fresh_metrics=False), WaitReason.METRICS, timing.METRICS_WAIT_MS),
         (ranked(SLOW), WaitReason.LATE_EVIDENCE, timing.UNEXPLAINED_WAIT_MS),
+        (
+            replace(ranked(suspect(DB, FaultKind.CRASH)), unwalked=frozenset({DB})),
+            WaitReason.WALK,
+            timing.WALK_WAIT_MS,
+        ),
         (ranked(watched_ms=6_000, due_ms=900), WaitReason.PROBE, 900),
     ],
 )
@@ -229,6 +234,22 @@ def test_a_wait_has_a_reason_and_a_deadline(given, reason, after_ms):
     wait = decide(replace(given, is_undiagnosed=True)).wait
     assert (wait.reason, wait.deadline_ms) == (reason, NOW + after_ms)
     assert WAIT_TEXTS[reason]
+
+
+def test_a_firewall_rule_is_no_effect_and_outranks_the_server_behind_it():
+    rule, waiting = (
+        finding("walk.firewall", DB, onset_ms=NOW),
+        finding("external.unresponsive", WEB),
+    )
+    given = evidence(rule, waiting, agreed=(suspect(DB, FaultKind.CRASH),))
+    decision = decide(given)
+    assert decision.confirmed.cause == "walk.firewall"
+    assert [it.candidate.cause for it in decision.ruled_out] == ["external.unresponsive"]
+
+
+def test_a_release_stays_the_cause_of_a_path_that_it_lacks():
+    decision = decide(evidence(finding("walk.path", WEB), deployments=(deployment(),)))
+    assert [it.mechanism for it in decision.causes] == [Mechanism.CHANGE]
 
 
 def test_a_wait_ends_at_its_deadline():
