@@ -32,7 +32,7 @@ UNITS = "incident-commander.service incident-commander-actuator.service"
 MIN_VISITS_PER_S = 3.0
 """The product needs 50 requests for a baseline, and must get them during the warm-up."""
 READY_TIMEOUT_S = 90.0
-WARM_UP_S = 20.0
+WARM_UP_S = 15.0
 MIN_UPTIME_S = 60.0
 """The product does not restart a service for this long after a manual start, which would hide harm."""
 MAX_HOLD_S = 50.0
@@ -67,8 +67,9 @@ class FreshInstallation(Product):
 
     async def show(self, key: str) -> str:
         """Return the output of ``incident show``."""
-        await self._run("show.log", "incident", "show", key, "--data-dir", str(self._data_dir))
-        return (HOME / "show.log").read_text()
+        log = f"incident-{int(key.rpartition('#')[2])}.log"
+        await self._run(log, "incident", "show", key, "--data-dir", str(self._data_dir))
+        return (HOME / log).read_text()
 
     async def _connect(self) -> None:
         if not self._is_installed:
@@ -133,7 +134,7 @@ async def monitor(
         async with product.running():
             await product.await_ready()
             await asyncio.sleep(max(WARM_UP_S, unit_started_at + MIN_UPTIME_S - time.time()))
-            false_alarms = {it: await product.show(it) for it in list(seen.incidents)[:MAX_REPORTS]}
+            early = await asyncio.gather(*map(product.show, list(seen.incidents)[:MAX_REPORTS]))
             await product.resolve_incidents()
             start = time.time()
             attempt = await asyncio.to_thread(inject)
@@ -141,10 +142,12 @@ async def monitor(
                 failed = {it.journey: it.result for it in visitors.since(start) if it.failed}
                 attempt = replace(attempt, failed_visits=failed)
             if attempt.failed_visits:
-                await _hold(product, start)
-            attempt = await asyncio.to_thread(inspect, attempt)
+                await _hold(product, start, 0.0)
+                attempt = await asyncio.to_thread(inspect, attempt)
+                is_lasting = attempt.inspection is not None
+                await _hold(product, start, QUIET_S if is_lasting else 0.0)
             keys = [it.key for it in seen.incidents.values() if it.opened_at >= start]
-            reports = [await product.show(it) for it in keys[:MAX_REPORTS]]
+            reports = await asyncio.gather(*map(product.show, keys[:MAX_REPORTS]))
             product.require_running()
             actions = tuple(it for it in seen.actions if it.at >= start)
             monitoring = Monitoring(
@@ -163,19 +166,19 @@ async def monitor(
                 tuple(reports),
                 actions,
                 is_fixed=bool(attempt.failed_visits and actions) and attempt.inspection is None,
-                false_alarms=tuple(it.partition("\n")[0] for it in false_alarms.values()),
+                false_alarms=tuple(" ".join(it.partition("\n\n")[0].split()) for it in early),
             )
         visiting.cancel()
     return replace(attempt, monitoring=monitoring)
 
 
-async def _hold(product: Product, start: float) -> None:
-    """Wait until the product has finished its response, or has used up its time."""
+async def _hold(product: Product, start: float, quiet_s: float) -> None:
+    """Wait until the product has responded and been silent for ``quiet_s``, or has used up its time."""
     seen = product.observations
     while (now := time.time()) < start + MAX_HOLD_S:
         responses = [it for it in (*seen.pages, *(it.at for it in seen.actions)) if it >= start]
         latest = max([start, *responses, *(it.at for it in seen.notifications)])
         is_waiting = all(it.is_escalated or not it.is_open for it in seen.incidents.values())
-        if responses and is_waiting and now >= latest + QUIET_S:
+        if responses and is_waiting and now >= latest + quiet_s:
             return
         await asyncio.sleep(POLL_S)
