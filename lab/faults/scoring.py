@@ -24,8 +24,8 @@ FALSE_CLAIMS: dict[Action, str] = {
 """What a cause must not claim about each action, even if the cause names the right object."""
 _CRASH = re.compile(r"crashed|not running|has exited", re.IGNORECASE)
 _FILE = re.compile(r"(?<![\w./-])/(?:etc|home|opt|root|srv|usr|var(?!/run/))/")
-_LISTENER_LIST = re.compile(r"Listening without a known caller:.*")
-"""A list of other listeners can contain the broken address by chance."""
+_ASIDE = re.compile(r"Listening without a known caller:.*|routes it to [^\s,)]+")
+"""A list of other listeners or a site's route can contain the broken address without blaming it."""
 
 
 class Inspection(msgspec.Struct, frozen=True):
@@ -205,7 +205,7 @@ def _is_known(text: str, known_problems: Sequence[str]) -> bool:
 
 def names_target(text: str, fault: Fault) -> bool:
     """Check whether ``text`` names the broken file or address. A parent directory does not count."""
-    text = _LISTENER_LIST.sub("", text)
+    text = _ASIDE.sub("", text)
     is_local = bool(fault.unit)
     return any(
         re.search(pattern, text)
@@ -233,7 +233,9 @@ def names_unit(text: str, unit: str) -> bool:
     """Check whether ``text`` names a unit, as systemd or the product spells it."""
     name = unit.removesuffix(".service")
     spellings = "|".join(map(re.escape, (name, re.sub(r"[@.]", "-", name), name.partition("@")[0])))
-    return re.search(rf"(?<![\w/-])(?:{spellings})(?:\.service)?(?![\w/-]|\.\w)", text) is not None
+    return (
+        re.search(rf"(?i)(?<![\w/-])(?:{spellings})(?:\.service)?(?![\w/-]|\.\w)", text) is not None
+    )
 
 
 def describe(score: Score) -> str:

@@ -28,6 +28,7 @@ def with_cause(summary: str, *, is_confirmed: bool = True) -> Inspection:
         (PORT, "127.0.0.1:54321", False),
         (PORT, "192.0.2.1:5432", False),
         (PORT, "Nothing listens. Listening without a known caller: db on 127.0.0.1:5432.", False),
+        (PORT, "shop.test is down (nginx routes it to 127.0.0.1:5432).", False),
         (REMOTE, "nginx listens on :80, which is port 80", False),
         (REMOTE, "-A OUTPUT -d 192.0.2.1/32 -p tcp --dport 80 -j DROP", True),
     ],
@@ -71,7 +72,7 @@ def test_an_old_critical_finding_does_not_report_a_new_outage() -> None:
 def test_a_stopped_service_does_not_excuse_blaming_another_file() -> None:
     attempt = Attempt(FILE, down_units=(FILE.unit,))
     assert score_fault(attempt, with_cause("shop needs /usr/li"), HEALTHY).wrong_causes
-    assert not score_fault(attempt, with_cause("shop is not running"), HEALTHY).wrong_causes
+    assert not score_fault(attempt, with_cause("Shop is not running"), HEALTHY).wrong_causes
 
 
 def test_a_false_claim_about_the_right_object_is_wrong() -> None:
