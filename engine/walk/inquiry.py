@@ -313,9 +313,13 @@ class Inquiry:
         for service in idle[:MAX_STOPPED] if not self.listening_at(address) else ():
             # A server may keep trying to listen, or be started again and again.
             errors = errors_in(self._system.last_lines(service.name))
-            for error in (it for it in errors if it.number == errno.EADDRINUSE):
-                if any(is_same(address, it) for it in error.addresses):
-                    return self._test_error(service, error, "logged", is_first=True)
+            in_use = (at for it in errors if it.number == errno.EADDRINUSE for at in it.addresses)
+            definition = without_callees(self._system.definition(service.name))
+            if any(is_same(address, it) for it in in_use) or (
+                errors and names_address(definition, address)
+            ):
+                self.steps.append(Step(f"{service.name} does not listen", StepResult.FAILED))
+                return self._why_no_start(service, None)
         # A convention, such as a well-known port, is no proof.
         label = address.path or self._system.port_name(address.port)
         named = (it for it in stopped if _stem(it) in label)
@@ -335,6 +339,11 @@ class Inquiry:
             return Cause(
                 True, subject, f"{name} was stopped.{note}", "" if note else start, (name,)
             )
+        return self._why_no_start(service, invalid)
+
+    def _why_no_start(self, service: WalkedService, invalid: LoggedError | None) -> Cause:
+        """Test the error of a service's configuration test (``invalid``), or those of its last start."""
+        name, subject = service.name, CheckedObject("service", service.name)
         errors = [invalid] if invalid else errors_in(self._system.last_lines(name))[:MAX_ERRORS]
         errors = [self._located(name, it) for it in errors]
         verb = "fails its configuration test" if invalid else "logged"
@@ -357,7 +366,7 @@ class Inquiry:
                 (name,),
                 True,
             )
-        summary = f"{name} has exited ({reason}), and no error was found in its log."
+        summary = f"{name} has exited ({service.exit}), and no error was found in its log."
         suspect = unproven_cause(service, error, self._system)
         if error is None and suspect is not None:
             return replace(suspect, summary=f"{summary} {suspect.summary}")

@@ -23,7 +23,7 @@ from engine.walk.model import LogLine, WalkedService
 
 MAX_BYTES, MAX_LINES, MAX_JOURNAL_LINES, TOOL_TIMEOUT_S = 64 << 10, 400, 2_000, 3.0
 MAX_FILES, MAX_ENTRIES, MAX_CONTAINERS = 12, 2_000, 2
-RECENT_S = 300
+RECENT_S, CRASH_LOOP_S = 300, 15
 _LOG_NAME = re.compile(r"(?:[._-](?:log|err|out)|/logs?/[^.]+)$")
 _NOT_ERRORS = re.compile(r"(?:access|slow|audit|bin|wtmp|btmp|lastlog|mail|auth)[^/]*$")
 _OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log")
@@ -91,19 +91,6 @@ def _journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
     return found
 
 
-def _container_output(service: WalkedService, since_s: float = 0) -> list[_Entry]:
-    found: list[_Entry] = []
-    for name in service.containers[:MAX_CONTAINERS]:
-        options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
-        with suppress(OSError):
-            result = run_as(None, ("docker", "logs", *options, "--", name), TOOL_TIMEOUT_S)
-            for row in (result.stdout + result.stderr).decode(errors="replace").splitlines():
-                stamp, _, text = row.partition(" ")
-                with suppress(ValueError):
-                    found.append(_Entry(name, datetime.fromisoformat(stamp).timestamp(), text))
-    return sorted(found, key=lambda it: it.at_s)
-
-
 def _is_error_log(path: str) -> bool:
     return bool(_LOG_NAME.search(path)) and not _NOT_ERRORS.search(path)
 
@@ -125,6 +112,7 @@ class ServiceLogs:
         """Prepare to read the logs of ``services``."""
         self._services, self._now_s = services, time.time()
         self._recent: dict[str, list[LogLine]] = {}
+        self._has_docker = True
 
     @cached_property
     def _open_files(self) -> dict[str, dict[tuple[int, int], str]]:
@@ -176,7 +164,22 @@ class ServiceLogs:
         self, service: WalkedService, journal: Sequence[_Entry], since_s: float
     ) -> list[_Entry]:
         unit = service.unit or service.user_unit
-        return [it for it in journal if it.unit == unit] + _container_output(service, since_s)
+        return [it for it in journal if it.unit == unit] + self._container_output(service, since_s)
+
+    def _container_output(self, service: WalkedService, since_s: float = 0) -> list[_Entry]:
+        found: list[_Entry] = []
+        for name in service.containers[:MAX_CONTAINERS] if self._has_docker else ():
+            options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
+            try:
+                result = run_as(None, ("docker", "logs", *options, "--", name), TOOL_TIMEOUT_S)
+            except OSError:
+                self._has_docker = False  # Each further call would wait as long.
+                break
+            for row in (result.stdout + result.stderr).decode(errors="replace").splitlines():
+                stamp, _, text = row.partition(" ")
+                with suppress(ValueError):
+                    found.append(_Entry(name, datetime.fromisoformat(stamp).timestamp(), text))
+        return sorted(found, key=lambda it: it.at_s)
 
     @cached_property
     def _recent_journal(self) -> list[_Entry]:
@@ -197,13 +200,16 @@ class ServiceLogs:
         """Return the output of a service's last start, and the last lines of its files."""
         matches = (f"_SYSTEMD_INVOCATION_ID={invocation}", "+", f"INVOCATION_ID={invocation}")
         entries = _journal(matches) if invocation else []
-        if not entries and (service.unit or service.user_unit):
+        has_error = decisive_error([it.text for it in entries]) is not None
+        if not has_error and (service.unit or service.user_unit):
+            # In a crash loop, the newest start may not have failed yet.
             own = f"_SYSTEMD_USER_UNIT={service.user_unit}"
-            entries = _journal([f"--unit={service.unit}" if service.unit else own])[-50:]
-        entries = entries or _container_output(service)[-50:]
+            earlier = _journal([f"--unit={service.unit}" if service.unit else own])[-100:]
+            since_s = entries[0].at_s - CRASH_LOOP_S if entries else 0
+            entries = [it for it in earlier if it.at_s >= since_s]
+        entries = entries or self._container_output(service)[-50:]
         found = [it.text for it in entries]
         # A file may still hold the errors of earlier starts, which ended before this one began.
-        has_error = bool(invocation) and decisive_error(found) is not None
         span_s = self._now_s - entries[0].at_s + 2 if has_error else float("inf")
         for path in self._files(service):
             age_s = self._now_s - at.st_mtime if (at := _status(path)) else 0
