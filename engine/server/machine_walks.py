@@ -66,11 +66,14 @@ def run_walks(
         system.timeout_s = HANG_TIMEOUT_S if "no response" in known.detail else TIMEOUT_S
         visits = _visits(page, known, requests, system_map, report.at_ms)
         with suppress(PermissionError):  # The check of the sites reports that it needs root.
-            walk = walk_site(page, services, system, visits, _served(known))
-            if walk.state is Availability.DOWN and "no response" in walk.summary:
-                walk = replace(
-                    walk, summary=f"{site.name} is down ({known.detail or 'no response'})"
-                )
+            walk = walk_site(page, services, system, visits, served := _served(known))
+            if served and walk.state is Availability.DOWN:
+                # The fault may be newer than the probe.
+                system.timeout_s = HANG_TIMEOUT_S
+                again = walk_site(page, services, system, visits)
+                walk = again if again.cause and again.cause.is_confirmed else walk
+            if "no response" in walk.summary and "no response" in known.detail:
+                walk = replace(walk, summary=f"{site.name} is down ({known.detail})")
             is_problem = walk.state is Availability.DOWN or bool(walk.cause and walk.cause.check)
             if target or is_problem:
                 explained |= {walk.cause and walk.cause.object, *(it.name for it in walk.steps)}
