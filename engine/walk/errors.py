@@ -38,7 +38,7 @@ _MANAGER = re.compile(
 _PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
 _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
-_NODE_FRAME = re.compile(r"\s+(?:at (?:.* \()?(?:file://)?|- |from )(/[^\s:()]+)")
+_NODE_FRAME = re.compile(r"(?:- |\s+at (?:.* \()?(?:file://)?|\s+from )(/[^\s:()]+)")
 _LOCATED = r"{0}\W*(?::|(?:on |at )?line )\d|line \d+ (?:of|in) \W?{0}"
 _VISITORS_FILE = re.compile(
     r"(?i)(?:open|stat|realpath)\(\) \"|\" is not found|File does not exist"

@@ -1,6 +1,7 @@
 """Names a suspect from a service's error and its recently changed files, if no test has failed. No I/O."""
 
 import posixpath
+import re
 from collections.abc import Sequence
 
 from msgspec.structs import replace
@@ -11,6 +12,8 @@ from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, Wa
 from engine.walk.paths import path_cause
 
 MAX_NAMED = 2
+_LIBRARIES = re.compile(r".*?/(?:node_modules|nodejs|(?:site|dist)-packages|gems|vendor|php)(?=/)")
+"""The directory of a language's packages. An error in one of them may be due to another."""
 _UNREADABLE = (PathProblem.NOT_READ, PathProblem.NOT_ENTERED)
 
 
@@ -25,7 +28,8 @@ def unproven_cause(
     """Return a recently changed file of a failing service, or else its error, as the suspect."""
     name = service.name
     named = (error.source, *error.paths) if error is not None else ()
-    near = (posixpath.dirname(it) for it in named if it)
+    near = [posixpath.dirname(it) for it in named if it]
+    near += (found[0] for it in named if (found := _LIBRARIES.match(it)))
     changed = system.changed_files(name, list(filter(None, (directory, *near))))
     for file in changed:
         test = None if file.is_missing else system.test_path(name, file.path, writes=False)

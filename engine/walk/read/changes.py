@@ -22,13 +22,18 @@ _SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?
 _PACKAGE_LISTS = Path("/var/lib/dpkg/info")
 
 
-def directories_named(names: Iterable[str]) -> Iterator[str]:
-    """Yield the directories in which packages with these names keep their settings and code."""
+def name_stems(names: Iterable[str]) -> list[str]:
+    """Return the names that a service's package may have, such as ``redis`` for ``redis-server``."""
     bare = [it.partition("@")[0] for it in names]
     stems = (
-        it for name in bare for it in (name, *re.findall(r"^[a-z]+\d?(?![\d.])|^[a-z]+", name))
+        it for name in bare for it in (name, *re.findall(r"^[a-z]+\d?(?![\d.a-z])|^[a-z]+", name))
     )
-    for stem in dict.fromkeys(it for it in stems if re.fullmatch(r"\w[\w.-]+", it)):
+    return [it for it in dict.fromkeys(stems) if re.fullmatch(r"\w[\w.-]{2,}", it)]
+
+
+def directories_named(names: Iterable[str]) -> Iterator[str]:
+    """Yield the directories in which packages with these names keep their settings and code."""
+    for stem in name_stems(names):
         yield from (f"{it}/{stem}" for it in ("/etc", "/usr/lib", "/usr/share", "/opt", "/srv"))
 
 

@@ -20,6 +20,7 @@ from engine.checks.traffic.read.processes import process_tree, written_files
 from engine.walk.errors import decisive_error
 from engine.walk.log_times import dated
 from engine.walk.model import LogLine, WalkedService
+from engine.walk.read.changes import name_stems
 
 MAX_BYTES, MAX_LINES, MAX_JOURNAL_LINES, TOOL_TIMEOUT_S = 64 << 10, 400, 2_000, 3.0
 MAX_FILES, MAX_ENTRIES, MAX_CONTAINERS = 12, 2_000, 2
@@ -105,6 +106,18 @@ def _closed_logs(directories: Iterable[str]) -> Iterator[str]:
                 yield from map(str, islice(found, MAX_ENTRIES))
 
 
+def _usual_logs(service: str) -> list[str]:
+    """Return the files in ``/var/log`` that are named after a service."""
+    found: list[str] = []
+    for stem in name_stems([service]):
+        with suppress(OSError):
+            paths = (
+                it for pattern in (f"{stem}/*", f"{stem}*") for it in Path("/var/log").glob(pattern)
+            )
+            found += filter(_is_error_log, map(str, islice(paths, MAX_ENTRIES)))
+    return found
+
+
 class ServiceLogs:
     """Finds and reads the logs of this machine's services. Each is read at most once for each question."""
 
@@ -137,6 +150,12 @@ class ServiceLogs:
                 is_own = at is not None and at.st_uid in users and stat.S_ISREG(at.st_mode)
                 if at and is_own and at.st_mtime > self._now_s - RECENT_S:
                     found |= dict.fromkeys({(at.st_dev, at.st_ino)} - taken, path)
+        if not (service.pids or service.is_container or found):
+            found = {
+                (at.st_dev, at.st_ino): it
+                for it in _usual_logs(service.name)
+                if (at := _status(it))
+            }
         return list(found.values())[:MAX_FILES]
 
     def mark(self) -> dict[str, dict[str, int]]:
