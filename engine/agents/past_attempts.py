@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator
 from itertools import pairwise
 
 from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.generic_actions import is_exhausted_restart
 from engine.consensus.state_machine import Attempt, IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.service_changes import find_change
 from engine.core.types import (
@@ -121,7 +122,9 @@ def restarted_services(incident: IncidentLifecycleState) -> frozenset[ServiceNam
     """Return the services that were restarted or rolled back in this incident."""
     done = (action for attempt in incident.attempts for action, _ in _done(attempt))
     return frozenset(
-        it.service for it in done if isinstance(it, (RestartService, RollBack, RevertChange))
+        it.service
+        for it in done
+        if isinstance(it, (RestartService, RollBack, RevertChange)) or is_exhausted_restart(it)
     )
 
 

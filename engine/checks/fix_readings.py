@@ -1,4 +1,4 @@
-"""The readings with which a finding about a disk or a certificate justifies a fix. No I/O."""
+"""The readings with which a finding about a disk, a certificate or a client justifies a fix. No I/O."""
 
 from enum import StrEnum
 
@@ -51,3 +51,12 @@ class CertificateFix(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """What the fix does, for the person who approves it."""
     first_step: str = ""
     """The command that runs, or the file that is written, before the service is reloaded."""
+
+
+class ClientBlock(msgspec.Struct, frozen=True, kw_only=True):
+    """A flooding client that the kernel shows as a direct peer of a web server, and that may be blocked."""
+
+    proxy: str
+    """The service of the web server."""
+    address: str
+    ports: tuple[int, ...]

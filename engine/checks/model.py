@@ -4,7 +4,7 @@ from enum import IntEnum, StrEnum
 
 import msgspec
 
-from engine.checks.fix_readings import CertificateFix, Cleanup
+from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
@@ -134,6 +134,7 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     site: str = ""
     outage_of: str = ""
     """If another site of the same service is down for another reason, the first site of this outage."""
+    client_block: ClientBlock | None = None
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

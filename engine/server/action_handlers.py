@@ -6,6 +6,7 @@ from typing import NamedTuple
 from engine.changes.saved_states import SavedStates
 from engine.checks.runner import CheckScheduler
 from engine.config.loader import EngineSettings
+from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import (
@@ -28,6 +29,7 @@ from engine.remediation.actions.replicas import (
     ReplicaFinder,
     RestartReplicaHandler,
 )
+from engine.remediation.actions.restart_exhausted import RestartExhaustedHandler
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actions.run_command import RunCommandHandler
 from engine.remediation.actions.start_service import StartServiceHandler
@@ -77,6 +79,10 @@ def action_handlers(machine: MachineAccess) -> Handlers:
     )
     starts = ActionLog(machine.paths.actuator / "starts.jsonl", machine.clock)
     handlers[StartService] = StartServiceHandler(machine.bindings, machine.reader, starts)
+    exhausted = ActionLog(machine.paths.actuator / "exhausted-restarts.jsonl", machine.clock)
+    handlers[RESTART_EXHAUSTED] = RestartExhaustedHandler(
+        machine.bindings, machine.reader, exhausted
+    )
     if checks is not None:
         handlers |= host_handlers(
             checks,

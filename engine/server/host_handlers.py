@@ -1,16 +1,21 @@
-"""Connects the handlers for disks and certificates to this machine's checks and change log."""
+"""Connects the handlers for disks, certificates and floods to this machine's checks and change log."""
 
 from collections.abc import Mapping
 from pathlib import Path
 
 from engine.changes.saved_states import SavedStates
 from engine.checks.collector import ServiceTarget
+from engine.checks.fix_readings import ClientBlock
 from engine.checks.host.cleanup import Listing
 from engine.checks.host.read.disks import DiskCollector
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.read.certificates import CertificateCollector
+from engine.checks.traffic.collectors import TrafficCollector
+from engine.consensus.cluster.catalogues import BLOCK_CLIENT
 from engine.core.clock import Clock
 from engine.core.types import FreeDiskSpace, ReloadService, RenewCertificate
+from engine.remediation.actions.action_log import ActionLog
+from engine.remediation.actions.block_client import BlockClientHandler
 from engine.remediation.actions.certificates import (
     CertificateAccess,
     FreshReading,
@@ -18,6 +23,7 @@ from engine.remediation.actions.certificates import (
     RenewCertificateHandler,
 )
 from engine.remediation.actions.disk_space import FreeDiskSpaceHandler
+from engine.remediation.actions.firewall import host_firewall
 from engine.remediation.actuator.guarded_executor import Handlers
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
@@ -32,7 +38,7 @@ def host_handlers(
     directory: Path,
     clock: Clock,
 ) -> Handlers:
-    """Return the handlers for disks and certificates. They keep their records in ``directory``."""
+    """Return the handlers for disks, certificates and floods. They keep their records in ``directory``."""
 
     def listing_of(digest: bytes) -> Listing | None:
         disks = checks.collector("disks")
@@ -57,9 +63,19 @@ def host_handlers(
         )
         return FreshReading(target, files, status.generation)
 
+    def confirm(block: ClientBlock) -> ClientBlock | str:
+        traffic = checks.collector(TrafficCollector.name)
+        if not isinstance(traffic, TrafficCollector):
+            return "no access log is read"
+        return traffic.find_block(block.proxy, block.address)
+
+    blocks = ActionLog(directory / "blocks.jsonl", clock)
     access = CertificateAccess(certificates, read, bindings, directory, clock)
     return {
         FreeDiskSpace: FreeDiskSpaceHandler(listing_of, directory / "deleted-files.jsonl", clock),
+        BLOCK_CLIENT: BlockClientHandler(
+            lambda: checks.report, confirm, lambda: host_firewall(clock), blocks
+        ),
         ReloadService: ReloadServiceHandler(access),
         RenewCertificate: RenewCertificateHandler(access),
     }

@@ -6,6 +6,8 @@ from engine.changes.model import SHORT_ID_CHARS
 from engine.checks.wording import size
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.action_guards import is_worker_restart
+from engine.consensus.cluster.catalogues import BLOCK_CLIENT, RESTART_EXHAUSTED
+from engine.consensus.cluster.generic_actions import block_seconds
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -68,11 +70,24 @@ def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C9
             return "[run|ran] the undo command of {} for {}", name, service
         case RunCommand(service, name):
             return "[run|ran] the command {} for {}", name, service
-        case GenericAction(service, kind, target):
-            verb = "[undo|undid]" if action.is_undo else "[run|ran]"
-            return verb + " {} on {} of {}", kind, _named(target.kind, target), service
+        case GenericAction():
+            return _generic_phrase(action)
         case _:
             assert_never(action)
+
+
+def _generic_phrase(action: GenericAction) -> tuple[str, ...]:
+    service, kind, target = action.service, action.kind, action.target
+    if kind == BLOCK_CLIENT and action.is_undo:
+        return "[unblock|unblocked] the client of {}", service
+    if kind == BLOCK_CLIENT:
+        minutes = f"{block_seconds(action) // 60} min"
+        return "[block|blocked] a flooding client on the web ports of {} for {}", service, minutes
+    if kind == RESTART_EXHAUSTED:
+        resource = target.name.replace("-", " ")
+        return "[restart|restarted] {} to free its exhausted {}", service, resource
+    verb = "[undo|undid]" if action.is_undo else "[run|ran]"
+    return verb + " {} on {} of {}", kind, _named(target.kind, target), service
 
 
 def irreversibility_warning(plan: RemediationPlan) -> str:
@@ -91,6 +106,8 @@ def _loss(action: Repair) -> str:
     match action:
         case RestartService() | RestartReplica():
             return "data that is only in memory is lost"
+        case GenericAction(kind=kind) if kind == RESTART_EXHAUSTED:
+            return "all routes are interrupted, and data that is only in memory is lost"
         case StopQuery(has_writes=True):
             return "the transaction's uncommitted writes are lost"
         case StopQuery(end_session=True) | EndSession():

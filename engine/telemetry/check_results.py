@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.datastores.redis import UNSAVED
-from engine.checks.fix_readings import CertificateFix, Cleanup
+from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.host.disks import FULL
 from engine.checks.model import (
     MAX_FINDINGS,
@@ -65,6 +65,7 @@ class TrackedFinding(NamedTuple):
     certificate_fix: CertificateFix | None = None
     site: str = ""
     outage_of: str = ""
+    client_block: ClientBlock | None = None
 
     @property
     def service(self) -> ServiceName:
@@ -222,6 +223,7 @@ class CheckResults:
             certificate_fix=finding.certificate_fix,
             site=finding.site or (finding.object.name if finding.object.kind == "site" else ""),
             outage_of=finding.outage_of,
+            client_block=finding.client_block,
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

@@ -10,6 +10,7 @@ from engine.agents.fixes import planning
 from engine.agents.fixes.escalation import needs_escalation
 from engine.agents.fixes.plan_limits import is_futile, is_restart_premature
 from engine.agents.fixes.processes import PROCESS_REMEDIES, actionable
+from engine.agents.fixes.registry import LAST_REMEDIES
 from engine.agents.fixes.remedy import IncidentView
 from engine.agents.fixes.selection import first_plan
 from engine.agents.past_attempts import exhausted_actions, rejected_actions
@@ -19,7 +20,13 @@ from engine.core.types import Hypothesis, RemediationPlan
 from engine.diagnosis.hypotheses import finding_hypothesis, hypotheses_of
 from engine.diagnosis.model import Wait, WaitReason
 from engine.diagnosis.scope import is_about_findings
-from engine.diagnosis.timing import MAX_HOLD_MS, METRICS_WAIT_MS, OVERDUE_ESCALATES_MS, SETTLE_MS
+from engine.diagnosis.timing import (
+    LOCK_WAIT_MS,
+    MAX_HOLD_MS,
+    METRICS_WAIT_MS,
+    OVERDUE_ESCALATES_MS,
+    SETTLE_MS,
+)
 from engine.symptoms.change_suspects import needs_revert_in_repository
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.suppression import (
@@ -41,6 +48,16 @@ class FixChoice(NamedTuple):
 
 def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     """Return the plan for the leading cause, or why there is none."""
+    choice = _first_choice(view, stopwatch, now)
+    if choice.plan or choice.wait or (plan := planning.plan(view, LAST_REMEDIES)) is None:
+        return choice
+    # A check of a dependency may still show why the service's pool is full.
+    left_ms = LOCK_WAIT_MS - stopwatch.open_for_ms(view.incident, now)
+    wait = Wait(WaitReason.READINGS, now.unix_ms + left_ms)
+    return FixChoice(wait=wait) if left_ms > 0 else FixChoice(plan)
+
+
+def _first_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     incident = view.incident
     opened_ms, open_for_ms = (
         stopwatch.opened_ms(incident, now),

@@ -3,9 +3,11 @@
 A guarded action removes a cause that a reading shows, so it is tried before any restart.
 """
 
+from collections.abc import Sequence
+
 from engine.agents.fixes import workers
 from engine.agents.fixes.commands import trigger_wait_ms
-from engine.agents.fixes.registry import REMEDIES
+from engine.agents.fixes.registry import LAST_REMEDIES, REMEDIES
 from engine.agents.fixes.remedy import IncidentView, Remedy, is_on_hold
 from engine.agents.fixes.selection import first_plan
 from engine.agents.judgement import PlanJudgement, vote_by_readings
@@ -15,6 +17,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import Attempt
 from engine.core.types import (
     AssessmentVerdict,
+    GenericAction,
     GuardedAction,
     Hypothesis,
     RemediationPlan,
@@ -34,14 +37,14 @@ def is_guarded(proposed: RemediationPlan) -> bool:
     )
 
 
-def plan(view: IncidentView) -> RemediationPlan | None:
+def plan(view: IncidentView, remedies: Sequence[Remedy] = REMEDIES) -> RemediationPlan | None:
     """Return a plan with the least destructive guarded action that has not been tried, or None."""
     if not _may_plan(view):
         return None
-    suspected = _suspected(view) or next(filter(None, (it.suspect(view) for it in REMEDIES)), None)
+    suspected = _suspected(view) or next(filter(None, (it.suspect(view) for it in remedies)), None)
     machine, rejected = view.machine, rejected_actions(view.incident, view.machine)
     return first_plan(
-        REMEDIES, filter(None, [suspected]), view, machine.manifest, machine.law.catalogue, rejected
+        remedies, filter(None, [suspected]), view, machine.manifest, machine.law.catalogue, rejected
     )
 
 
@@ -120,7 +123,9 @@ def _remedy_for(action: Repair, proposed: RemediationPlan) -> Remedy | None:
     # No honest agent combines a guarded action with a restart, which would escape its own checks.
     if not isinstance(action, GuardedAction) and not is_worker_restart(proposed):
         return None
-    return next((it for it in REMEDIES if isinstance(action, it.actions)), None)
+    kind = action.kind if isinstance(action, GenericAction) else ""
+    remedies = (*REMEDIES, *LAST_REMEDIES)
+    return next((it for it in remedies if isinstance(action, it.actions) and it.kind == kind), None)
 
 
 def _suspected(view: IncidentView) -> Hypothesis | None:

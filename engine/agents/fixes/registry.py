@@ -5,6 +5,8 @@ from engine.agents.fixes.changes import RevertRemedy
 from engine.agents.fixes.commands import CommandRemedy
 from engine.agents.fixes.databases import DatabaseRemedy
 from engine.agents.fixes.disks import DiskRemedy
+from engine.agents.fixes.exhaustion import ExhaustionRemedy
+from engine.agents.fixes.floods import FloodRemedy
 from engine.agents.fixes.remedy import Remedy
 from engine.agents.fixes.replicas import ReplicaRemedy
 from engine.agents.fixes.stopped import StartRemedy
@@ -16,6 +18,7 @@ REMEDIES: tuple[Remedy, ...] = (
     CertificateRemedy(),
     RevertRemedy(),
     DiskRemedy(),
+    FloodRemedy(),
     StartRemedy(),
     ReplicaRemedy(),
     WorkerRemedy(),
@@ -24,3 +27,5 @@ REMEDIES: tuple[Remedy, ...] = (
 
 ``PROCESS_REMEDIES`` in ``engine.agents.fixes.processes`` come after them.
 """
+LAST_REMEDIES: tuple[Remedy, ...] = (ExhaustionRemedy(),)
+"""The guarded remedies that are tried only if the incident would otherwise be escalated."""

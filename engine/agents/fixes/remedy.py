@@ -75,6 +75,8 @@ class Remedy(ABC):
 
     actions: tuple[type[Repair], ...]
     """The types of action for which this remedy is responsible."""
+    kind: str = ""
+    """For a remedy of generic actions, the name of their rule in the catalogue."""
     requirement: str = "the fault that the action removes"
     """What an agent's readings must show. It completes the reason for a vote."""
 

@@ -9,5 +9,14 @@ from engine.checks.traffic.findings import (
     SITE_ERRORS,
     UPSTREAM_ERRORS,
 )
+from engine.checks.traffic.saturation import SATURATION
 
-CHECKS: tuple[Check, ...] = (SITE_ERRORS, ROUTE_ERRORS, UPSTREAM_ERRORS, LATENCY, SILENCE, SAMPLING)
+CHECKS: tuple[Check, ...] = (
+    SITE_ERRORS,
+    ROUTE_ERRORS,
+    UPSTREAM_ERRORS,
+    LATENCY,
+    SILENCE,
+    SATURATION,
+    SAMPLING,
+)

@@ -87,20 +87,31 @@ def verified_count(clients: Iterable[int]) -> int:
 
 
 class ClientResolver:
-    """Maps a request to a number that stands for its client. The address itself is not kept."""
+    """Maps a request to a number that stands for its client."""
 
     def __init__(self, trusted_proxies: Iterable[str] = ()) -> None:
         self._trusted = [ipaddress.ip_network(it, strict=False) for it in trusted_proxies]
 
     def client_of(self, request: Request) -> int:
         """Return the client's number. All addresses of one IPv6 /64 network are one client."""
+        return _number_of(self._verified_address_of(request))
+
+    def address_of(self, request: Request) -> str:
+        """Return the client's address, or the one that a proxy claims for it. The text is untrusted."""
+        if request.forwarded_for in ("", "-"):
+            return request.client[:64]
+        if self._trusted or not _is_private(request.client[:64]):
+            return self._verified_address_of(request)
+        return request.forwarded_for.rpartition(",")[2].strip()[:64]
+
+    def _verified_address_of(self, request: Request) -> str:
         client = request.client[:64]
         if self._trusted and request.forwarded_for:
             # Each proxy appends its peer, so entries left of the first untrusted one may be forged.
             hops = request.forwarded_for.split(",")
             while hops and self._is_trusted(client):
                 client = hops.pop().strip()[:64]
-        return _number_of(client)
+        return client
 
     def claimed_client_of(self, request: Request) -> int:
         """Like ``client_of``, but negative for a client that an unlogged or unlisted private peer names."""

@@ -9,6 +9,7 @@ from functools import partial
 import msgspec
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.fix_readings import ClientBlock
 from engine.checks.model import (
     MAX_ROUTES,
     CheckedObject,
@@ -34,9 +35,11 @@ from engine.checks.traffic.formats import Request, span_seconds
 from engine.checks.traffic.monitor import LogMonitor, Reading
 from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
 from engine.checks.traffic.read.files import BACKLOG_BYTES, AccessLogFiles
+from engine.checks.traffic.read.network import find_block
 from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.recent import recent_requests
 from engine.checks.traffic.request_samples import LoggedRequest
+from engine.checks.traffic.saturation import saturation_finding
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
@@ -58,6 +61,7 @@ SEARCH_INTERVAL_MS = 30_000
 QUICK_SEARCH_INTERVAL_MS = 3_000
 SAMPLING_SHOWN_MS = 60_000
 SITE_SPAN_MS = 300_000
+BLOCK_KEPT_MS = 5_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
@@ -162,6 +166,7 @@ class TrafficCollector(Collector):
         self._map = SystemMap()
         self._sites: dict[str, ProxySites] = {}
         self._counted_bin = -1
+        self._blocks: dict[tuple[str, str], tuple[int, ClientBlock | str]] = {}
         # Any thread may read these two, because they are replaced and never changed.
         self.site_requests: Mapping[str, tuple[int, int]] = {}
         """The visitors' requests and failures in five minutes, for each site that a log tells apart."""
@@ -545,7 +550,10 @@ class TrafficCollector(Collector):
     def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
         if not log.has_requests:
             return
-        yield from log_findings(log.monitor, self._context(log, now_ms))
+        context = self._context(log, now_ms)
+        yield from log_findings(log.monitor, context)
+        if context.is_entry:
+            yield from self._saturation(log, context)
         if now_ms - log.skipped_ms < SAMPLING_SHOWN_MS:
             yield CheckFinding(
                 check=SAMPLING.id,
@@ -556,6 +564,38 @@ class TrafficCollector(Collector):
                 service=log.service,
                 value=log.skipped,
             )
+
+    def _saturation(self, log: _Log, context: LogContext) -> Iterator[CheckFinding]:
+        server = self._found.get(log.service, FoundLogs()).server
+        block = partial(self._recent_block, log.service, context.now_ms)
+        for site, load in log.monitor.loads.items():
+            surges = load.surges(context.now_ms, log.sampled_until_ms)
+            trusted = self._settings.trusted_proxies
+            if it := saturation_finding(
+                surges, site or context.site, context, server, trusted, block
+            ):
+                yield it
+
+    def _recent_block(self, proxy: str, now_ms: int, address: str) -> ClientBlock | str:
+        """Like ``find_block``, but reuse a recent result, because a flood makes the socket table long."""
+        self._blocks = {
+            key: it for key, it in self._blocks.items() if now_ms - it[0] < BLOCK_KEPT_MS
+        }
+        if (proxy, address) not in self._blocks:
+            self._blocks[proxy, address] = (now_ms, self.find_block(proxy, address))
+        return self._blocks[proxy, address][1]
+
+    def find_block(self, proxy: str, address: str) -> ClientBlock | str:
+        """Return the block of a client of ``proxy``, or why there can be none. Any thread may call this."""
+        sites, service = self._map.sites, self._services.get(proxy, ServiceTarget(name=proxy))
+        known = (
+            *(it for site in sites for route in site.routes for it in route.upstreams),
+            *(it for external in self._map.externals for it in external.addresses),
+        )
+        if any(it.host == address for it in known):
+            return "your services depend on that address"
+        ports = {it.address.port for it in sites if it.proxy == proxy and it.address}
+        return find_block(service, ports, address)
 
     def _resolve(self, service: str, upstream: str) -> Upstream:
         key, proxy = (service, upstream), self._services.get(service)

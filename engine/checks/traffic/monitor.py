@@ -3,6 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from itertools import groupby, islice
 
 import msgspec
@@ -22,6 +23,7 @@ from engine.checks.traffic.formats import (
     span_seconds,
     stamp_seconds,
 )
+from engine.checks.traffic.load import SiteLoad, takes_capacity
 from engine.checks.traffic.probed_routes import ProbedRoutes
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import (
@@ -75,6 +77,8 @@ MIN_FLUSHED_LINES = 20
 MAX_SITE_ROUTES = 512
 """With this many routes in a shared log, further ones count as their site's other routes."""
 MAX_SITES = 256
+MAX_LOADS = 32
+"""The sites with the newest requests, whose sources of load are counted."""
 UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
@@ -162,6 +166,8 @@ class LogMonitor:
         self.silence = SilenceDetector()
         self.samples = RequestSamples()
         self.probes = ProbedRoutes()
+        self.loads: dict[str, SiteLoad] = {}
+        """All requests that take capacity, by site. The key is empty if the site is not known."""
         self._table = RouteTable()
         self._clients = ClientResolver(settings.trusted_proxies)
         self._ignored = settings.ignore_paths
@@ -204,8 +210,9 @@ class LogMonitor:
                 self._add(at_ms, group, 1)
                 self._logged_ms = at_ms
 
-    def _add(self, now_ms: int, requests: Iterable[Request], weight: float) -> dict[str, Reading]:
+    def _add(self, now_ms: int, requests: Sequence[Request], weight: float) -> dict[str, Reading]:
         cells = self._count_all(now_ms, requests, weight)
+        self._count_load(now_ms, requests)
         site, by_route = Reading(), defaultdict[str, Reading](Reading)
         by_upstream = defaultdict[str, Reading](Reading)
         by_site = defaultdict[str, Reading](Reading)
@@ -247,6 +254,19 @@ class LogMonitor:
         if now_ms - self._expired_ms >= 60_000:
             self._expire(now_ms)
         return by_upstream
+
+    def _count_load(self, now_ms: int, requests: Iterable[Request]) -> None:
+        by_site = defaultdict[str, list[tuple[Request, str, str]]](list)
+        route_of = cache(self._table.name_of)
+        for it in filter(takes_capacity, requests):
+            if not (path := path_of(it.target)).startswith(self._ignored):
+                site = it.site if it.site in self.sites else ""
+                by_site[site].append((it, self._clients.address_of(it), route_of(it.method, path)))
+        for site, found in by_site.items():
+            self.loads[site] = load = self.loads.pop(site, None) or SiteLoad()
+            load.add(now_ms, found)
+        for site in list(self.loads)[:-MAX_LOADS]:
+            del self.loads[site]
 
     def _end_probed_failures(self, now_ms: int) -> None:
         """End the failures of the routes whose probes work again, because no visitor may come."""

@@ -13,7 +13,7 @@ from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
 from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catalogue
 from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.cluster.generic_actions import generic_rejection_reason
+from engine.consensus.cluster.generic_actions import generic_rejection_reason, is_exhausted_restart
 from engine.core.types import (
     MAX_ITEMS,
     Digest,
@@ -182,6 +182,8 @@ def _action_rejection_reason(action: Repair, manifest: Manifest, catalogue: Cata
         return "rolls back to the current release, or rolls back a service that has no releases"
     if isinstance(action, SetParameter) and not _is_valid_adjustment(action):
         return "sets a parameter to its current value, or for an invalid duration"
+    if spec.stateful and is_exhausted_restart(action):
+        return "restarts a stateful service because of its pool or heap"
     if isinstance(action, GenericAction) and (reason := generic_rejection_reason(action, rule)):
         return reason
     return guarded_rejection_reason(action) if isinstance(action, GuardedAction) else ""

@@ -128,6 +128,23 @@ GUARDED_RULES: tuple[ActionRule, ...] = (
     ActionRule("run-command", RiskLevel.MEDIUM, RiskLevel.HIGH, "run-command", proposable=True),
 )
 
+BLOCK_CLIENT, RESTART_EXHAUSTED = "block-client", "restart-exhausted"
+GENERIC_RULES: tuple[ActionRule, ...] = (
+    ActionRule(
+        *(BLOCK_CLIENT, RiskLevel.MEDIUM, RiskLevel.MEDIUM, BLOCK_CLIENT),
+        proposable=True,
+        target="client",
+        parameters=(ParameterRule("seconds", 60, 3_600),),
+        always_asks=True,
+    ),
+    ActionRule(
+        *(RESTART_EXHAUSTED, RiskLevel.MEDIUM, RiskLevel.HIGH, "none"),
+        proposable=True,
+        target="resource",
+        always_asks=True,
+    ),
+)
+
 RELEASED = (
     Catalogue(1, RULES),
     Catalogue(2, RULES),
@@ -141,6 +158,7 @@ RELEASED = (
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES)),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=1),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=2),
+    Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES), revision=2),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

@@ -17,8 +17,8 @@ MAX_DIGEST_BYTES = 32
 MAX_UNIX_MS = 1 << 45
 """In the year 3084. A larger time could not be printed as a date."""
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.:/@-]{0,120}")
-_PRIVATE_KINDS = frozenset({"route", "client", "query", "url"})
-"""Kinds of object whose names are request paths, client addresses or query texts."""
+_PRIVATE_KINDS = frozenset({"route", "client", "query", "url", "user-agent"})
+"""Kinds of object whose names are request paths, client addresses, user agents or query texts."""
 
 
 def ledger_finding(finding: CheckFinding, node: str = "") -> Finding:

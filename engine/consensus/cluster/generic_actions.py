@@ -1,8 +1,23 @@
-"""Validation of a generic action against its rule in the catalogue. No I/O."""
+"""Builds generic actions, and validates one against its rule in the catalogue. No I/O."""
 
-from engine.consensus.cluster.catalogues import ActionRule, ParameterRule
-from engine.consensus.cluster.finding_refs import is_plain_name
-from engine.core.types import GenericAction, RecordedFact
+from engine.checks.fix_readings import ClientBlock
+from engine.consensus.cluster.catalogues import (
+    BLOCK_CLIENT,
+    RESTART_EXHAUSTED,
+    ActionRule,
+    ParameterRule,
+)
+from engine.consensus.cluster.finding_refs import is_plain_name, object_name
+from engine.core.codec import digest_of, encode
+from engine.core.types import (
+    Digest,
+    GenericAction,
+    InstanceId,
+    ObjectRef,
+    RecordedFact,
+    Repair,
+    ServiceName,
+)
 
 
 def generic_rejection_reason(action: GenericAction, rule: ActionRule) -> str:
@@ -22,3 +37,38 @@ def generic_rejection_reason(action: GenericAction, rule: ActionRule) -> str:
 def _is_allowed(given: RecordedFact, rule: ParameterRule) -> bool:
     is_in_range = rule.minimum <= given.number <= rule.maximum
     return is_in_range and bool(given.text) == rule.is_name and is_plain_name(given.text)
+
+
+def block_action(block: ClientBlock, node: str, seconds: int) -> GenericAction:
+    """Return the action for ``block``. The ledger gets only digests of the address."""
+    return GenericAction(
+        ServiceName(block.proxy),
+        BLOCK_CLIENT,
+        ObjectRef("client", object_name("client", block.address), node),
+        digest_of("client-block", encode(block)),
+        (RecordedFact("seconds", number=seconds),),
+        has_undo=True,
+    )
+
+
+def block_seconds(action: GenericAction) -> int:
+    """Return how long the block of a client lasts."""
+    return next((it.number for it in action.parameters if it.name == "seconds"), 0)
+
+
+def exhausted_restart(
+    service: ServiceName, resource: str, node: str, instance: InstanceId
+) -> GenericAction:
+    """Return the restart of the process ``instance``, whose ``resource`` is exhausted."""
+    target = ObjectRef("resource", resource, node)
+    return GenericAction(service, RESTART_EXHAUSTED, target, instance_digest(instance))
+
+
+def is_exhausted_restart(action: Repair) -> bool:
+    """Check whether ``action`` restarts a service because its pool or heap is exhausted."""
+    return isinstance(action, GenericAction) and action.kind == RESTART_EXHAUSTED
+
+
+def instance_digest(instance: InstanceId) -> Digest:
+    """Return the precondition of an action on one process instance."""
+    return digest_of("instance", encode(instance))

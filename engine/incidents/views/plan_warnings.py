@@ -3,6 +3,7 @@
 from engine.agents.fixes.certificates import certificate_source
 from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
+from engine.agents.fixes.floods import blocked_client
 from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.core.types import RemediationPlan, RevertChange
 from engine.summary.guarded_phrases import irreversibility_warning
@@ -39,7 +40,7 @@ def specific_warnings(
     if window is not None:
         readings = (reading_for(it, window, now_ms) for it in plan.actions)
         sentences += [it.target.description for it in readings if it is not None]
-        for describe in (listed_files, certificate_source):
+        for describe in (listed_files, certificate_source, blocked_client):
             sentences += [describe(it, window, now_ms) for it in plan.actions]
         sentences += unsaved_data(plan, window)
     return tuple(dict.fromkeys(filter(None, sentences)))

@@ -10,20 +10,30 @@ from collections.abc import Mapping
 from engine.agents.fixes.certificates import certificate_fix_of
 from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import cleanup_of
+from engine.agents.fixes.floods import client_block_of
 from engine.checks.datastores.fix_targets import MAX_CLOSED
-from engine.checks.fix_readings import CertificateFix, Cleanup, prune_command, vacuum_command
+from engine.checks.fix_readings import (
+    CertificateFix,
+    Cleanup,
+    ClientBlock,
+    prune_command,
+    vacuum_command,
+)
 from engine.checks.host.cleanup import Category
 from engine.checks.wording import counted, size
+from engine.consensus.cluster.generic_actions import block_seconds, is_exhausted_restart
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
     FreeDiskSpace,
     GenericAction,
+    InstanceId,
     ReloadService,
     RenewCertificate,
     Repair,
     RestartReplica,
+    RestartService,
     RevertChange,
     StopQuery,
 )
@@ -66,10 +76,22 @@ def step_command(
         case DrainReplica():
             return _docker_command("stop" if action.drained else "start", action.replica.name)
         case GenericAction():
-            values = (f"{it.name}={it.text or it.number}" for it in action.parameters)
-            return " ".join((*["undo"] * action.is_undo, action.kind, action.target.name, *values))
+            block = client_block_of(action, window, now_ms) if window is not None else None
+            return _generic_command(action, resources, block)
         case _:
             return settings_command(action, resources)
+
+
+def _generic_command(
+    action: GenericAction, resources: Mapping[str, Binding], block: ClientBlock | None
+) -> str:
+    if is_exhausted_restart(action):
+        return settings_command(RestartService(action.service, InstanceId(0, 0, "")), resources)
+    if block is not None:
+        ports = ", ".join(map(str, block.ports))
+        return f"drop TCP from {block.address} to the ports {ports} for {block_seconds(action)} s"
+    values = (f"{it.name}={it.text or it.number}" for it in action.parameters)
+    return " ".join((*["undo"] * action.is_undo, action.kind, action.target.name, *values))
 
 
 def session_command(action: StopQuery | CloseIdleConnections, store_type: str) -> str:

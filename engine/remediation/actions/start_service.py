@@ -67,12 +67,7 @@ class StartServiceHandler(ActionHandler[StartService]):
 
             one_pod = SetParameter(action.service, RuntimeParameterKind.REPLICAS, "0", "1")
             return await scale(binding, one_pod, context)
-        if isinstance(binding, CommandBinding):
-            context.begin()
-            return await user_commands.run_change_command(
-                action.service, binding.argv_for(restart), binding.limits.restart, context.begun
-            )
-        return await change(binding, restart, context)
+        return await restart_by_orchestrator(binding, restart, context)
 
     async def verify(self, action: StartService) -> str:
         """Check that the orchestrator reports the service as up."""
@@ -80,6 +75,18 @@ class StartServiceHandler(ActionHandler[StartService]):
         life = status.life if status is not None and status.alive else None
         is_up = life is not None and life.state in STARTING_STATES and life.up_ms
         return "" if is_up else "the service did not start"
+
+
+async def restart_by_orchestrator(
+    binding: LocalBinding, restart: RestartService, context: ActionContext
+) -> str:
+    """Run the restart. Return the reason for a failure, or an empty string."""
+    if isinstance(binding, CommandBinding):
+        context.begin()
+        return await user_commands.run_change_command(
+            restart.service, binding.argv_for(restart), binding.limits.restart, context.begun
+        )
+    return await change(binding, restart, context)
 
 
 def _limit_name(action: StartService) -> str:

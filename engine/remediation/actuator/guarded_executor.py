@@ -10,7 +10,7 @@ import structlog
 from msgspec.structs import replace
 
 from engine.core.interfaces import ActionKey, ExecutorReport
-from engine.core.types import MAX_TEXT, GuardedAction, OutcomeKind, RunCommand
+from engine.core.types import MAX_TEXT, GenericAction, GuardedAction, OutcomeKind, RunCommand
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.orchestrators import user_commands
@@ -25,8 +25,8 @@ from engine.remediation.resources.executor_store import (
 )
 from engine.remediation.resources.reader import ServiceStateReader
 
-Handlers = dict[type[GuardedAction], ActionHandler[Any]]
-"""The handler of each type of action."""
+Handlers = dict[type[GuardedAction] | str, ActionHandler[Any]]
+"""The handler of each type of action, and of each kind of generic action."""
 
 VERIFY_INTERVAL_S = 0.5
 _FAILURES = (OSError, StateUnavailableError, sqlite3.Error)
@@ -53,7 +53,7 @@ class GuardedExecutor:
 
     async def perform(self, key: ActionKey, action: GuardedAction) -> ExecutorReport:
         """Execute ``action`` if a fresh reading shows that its precondition still holds."""
-        handler = self._handlers.get(type(action))
+        handler = self._handler_for(action)
         if handler is None:
             return _not_done("this action is not available on this machine")
         if self._store.mark(key) is not None:
@@ -78,7 +78,7 @@ class GuardedExecutor:
 
     async def observe(self, key: ActionKey, action: GuardedAction) -> ExecutorReport:
         """Return the recorded outcome of an action, or resume or verify one that a crash interrupted."""
-        record, handler = self._store.mark(key), self._handlers.get(type(action))
+        record, handler = self._store.mark(key), self._handler_for(action)
         if record is None:
             return ExecutorReport(OutcomeKind.NOT_DONE)
         if record.report is not None:
@@ -94,6 +94,11 @@ class GuardedExecutor:
                 report = ExecutorReport(OutcomeKind.DONE)
         self._finish(key, report)
         return report
+
+    def _handler_for(self, action: GuardedAction) -> ActionHandler[Any] | None:
+        return self._handlers.get(
+            action.kind if isinstance(action, GenericAction) else type(action)
+        )
 
     async def _resume(
         self, key: ActionKey, handler: ResumableHandler[Any], action: GuardedAction

@@ -1,0 +1,87 @@
+"""The handler that blocks a flooding client on the web ports for a limited time."""
+
+import asyncio
+from collections.abc import Callable
+
+from engine.checks.fix_readings import ClientBlock
+from engine.checks.model import CheckReport, FindingSeverity
+from engine.consensus.cluster.finding_refs import object_name
+from engine.consensus.cluster.generic_actions import block_action, block_seconds
+from engine.core.types import GenericAction
+from engine.remediation.actions.action_log import ActionLog
+from engine.remediation.actions.firewall import Firewall
+from engine.remediation.actions.handler import ActionHandler
+from engine.remediation.orchestrators.action_context import ActionContext
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.tools import ActionRefusedError
+
+MAX_BLOCKS_PER_HOUR = 10
+"""No block lasts longer than an hour, so this also limits the blocks at any one time."""
+_LIMIT_NAME = "block client"
+
+
+class BlockClientHandler(ActionHandler[GenericAction]):
+    """Blocks the client that this machine's own checks name. A plan has only the address's digest."""
+
+    timeout_s = 60.0
+
+    def __init__(
+        self,
+        report: Callable[[], CheckReport | None],
+        confirm: Callable[[ClientBlock], ClientBlock | str],
+        firewall: Callable[[], Firewall],
+        limit: ActionLog,
+    ) -> None:
+        """Create the handler. ``confirm`` returns the block that the kernel's tables justify now."""
+        self._report = report
+        self._confirm = confirm
+        self._firewall = firewall
+        self._limit = limit
+
+    async def dry_run(self, action: GenericAction) -> tuple[str, ...]:
+        """Check the limit, that the client still floods, and that it may be blocked."""
+        if action.is_undo:
+            return ("remove the block of the client",)
+        if self._limit.is_reached(_LIMIT_NAME, MAX_BLOCKS_PER_HOUR):
+            raise ActionRefusedError(f"{MAX_BLOCKS_PER_HOUR} clients were blocked within an hour")
+        block = self._reported(action)
+        if (fresh := await asyncio.to_thread(self._confirm, block)) != block:
+            why = fresh if isinstance(fresh, str) else "the web server's ports have changed"
+            raise ActionRefusedError(f"the client is not blocked, because {why}")
+        return (f"block {block.address} on the ports {block.ports} for {block_seconds(action)} s",)
+
+    async def apply(self, action: GenericAction, context: ActionContext) -> str:
+        """Add or remove the block."""
+        firewall = self._firewall()
+        try:
+            if action.is_undo:
+                context.begin()
+                if address := await self._blocked_address(action):
+                    await firewall.unblock(address)
+            else:
+                block = self._reported(action)
+                context.begin()
+                self._limit.record(_LIMIT_NAME, context.order)
+                await firewall.block(block, block_seconds(action))
+        except StateUnavailableError:
+            return "the firewall rejected the change"  # The tool's message may have the address.
+        return ""
+
+    async def verify(self, action: GenericAction) -> str:
+        """Check that the firewall lists the block, or no longer does after an undo."""
+        is_blocked = bool(await self._blocked_address(action))
+        if action.is_undo:
+            return "the client is still blocked" if is_blocked else ""
+        return "" if is_blocked else "the firewall does not list the block"
+
+    def _reported(self, action: GenericAction) -> ClientBlock:
+        report = self._report()
+        for it in report.findings if report is not None else ():
+            block = it.client_block if it.severity is FindingSeverity.CRITICAL else None
+            if block and block_action(block, action.target.node, block_seconds(action)) == action:
+                return block
+        raise ActionRefusedError("the checks no longer show that this client floods the site")
+
+    async def _blocked_address(self, action: GenericAction) -> str:
+        target, blocked = action.target, await self._firewall().blocked()
+        return next((it for it in blocked if object_name(target.kind, it) == target.name), "")
