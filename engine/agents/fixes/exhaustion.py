@@ -6,9 +6,12 @@ interrupts the requests that still work, so any sign of those causes rules it ou
 
 import re
 
+from msgspec.structs import replace
+
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.agents.past_attempts import restarted_services
 from engine.checks.datastores.locks import BLOCKED
+from engine.checks.datastores.sessions import SLOW_QUERIES
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
 from engine.consensus.cluster.generic_actions import exhausted_restart, instance_digest
@@ -25,11 +28,12 @@ from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.suppression import is_stopped, restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
+HEAP = "heap"
 _RESOURCES = {
     "connections-used-up": "connection-pool",
     "workers-used-up": "worker-pool",
     "threads-used-up": "thread-pool",
-    "memory-used-up": "heap",
+    "memory-used-up": HEAP,
 }
 """The resource of the service's own process for each logged cause."""
 _NOT_ITS_OWN = re.compile(
@@ -38,7 +42,6 @@ _NOT_ITS_OWN = re.compile(
     re.IGNORECASE,
 )
 """Messages about the limit of a server or of the machine."""
-_WAIT_CHECKS = (BLOCKED.id, "database.slow_queries")
 
 
 class ExhaustionRemedy(Remedy):
@@ -49,20 +52,14 @@ class ExhaustionRemedy(Remedy):
     requirement = "that the service's own pool or heap is exhausted for no reason outside it"
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[Repair]:
-        """Return the restart of the suspected service, or of a caller whose sessions are suspected."""
-        cause = view.cause.finding.affected if view.cause is not None else ()
-        found = (_restart_of(it, view) for it in dict.fromkeys((hypothesis.service, *cause)))
-        return [
-            it
-            for it in found
-            if it is not None and self.assess(it, hypothesis, view) is AssessmentVerdict.ACCEPT
-        ]
+        """Return the restart of the suspected service, if this agent would accept it."""
+        if (action := _restart_of(hypothesis.service, view)) is None:
+            return []
+        return [action] if self.assess(action, hypothesis, view) is AssessmentVerdict.ACCEPT else []
 
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that a resource of the service is used up."""
-        evidence = suspected.evidence if suspected.service == action.service else ()
-        permille = suspected.probability_permille
-        return Hypothesis(action.service, FaultKind.USED_UP, permille, evidence)
+        return replace(suspected, kind=FaultKind.USED_UP)
 
     def assess(
         self, action: Repair, hypothesis: Hypothesis, view: IncidentView
@@ -105,10 +102,25 @@ def _restart_of(service: ServiceName, view: IncidentView) -> GenericAction | Non
     spec, status = window.manifest.spec(service), window.status(service)
     if spec is None or status is None or status.generation is None:
         return None
-    line = find_cause_line(window, service, view.now_ms)
-    if line is None or line.cause not in _RESOURCES or _NOT_ITS_OWN.search(line.template):
-        return None
-    return exhausted_restart(service, _RESOURCES[line.cause], spec.place, status.generation)
+    resource = exhausted_resource(service, window, view.now_ms)
+    return exhausted_restart(service, resource, spec.place, status.generation) if resource else None
+
+
+def exhausted_resource(service: ServiceName, window: SlidingWindow, now_ms: int) -> str:
+    """Return which of its own pools, or its heap, ``service`` logs as exhausted, or an empty string."""
+    line = find_cause_line(window, service, now_ms)
+    is_own = line is not None and not _NOT_ITS_OWN.search(line.template)
+    return _RESOURCES.get(line.cause, "") if line is not None and is_own else ""
+
+
+def is_kept_busy(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    """Check for a surge of requests, or for slow or blocked queries, that are not critical yet."""
+    checks, manifest = window.checks, window.manifest
+    needed = with_dependencies((service,), manifest) - {service}
+    flooded = checks.emerging(SATURATION.id, now_ms)
+    return not flooded.isdisjoint((service, *manifest.callers_of(service))) or any(
+        not needed.isdisjoint(checks.emerging(it.id, now_ms)) for it in (BLOCKED, SLOW_QUERIES)
+    )
 
 
 def has_outside_cause(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
@@ -116,11 +128,9 @@ def has_outside_cause(service: ServiceName, window: SlidingWindow, now_ms: int) 
     checks, manifest = window.checks, window.manifest
     needed = with_dependencies((service,), manifest) - {service}
     near, spec = {service, *needed}, manifest.spec(service)
-    flooded = checks.emerging(SATURATION.id, now_ms)
     return (
         checks.sockets(service, now_ms).waits_for is not None
-        or not flooded.isdisjoint((service, *manifest.callers_of(service)))
-        or any(not needed.isdisjoint(checks.emerging(it, now_ms)) for it in _WAIT_CHECKS)
+        or is_kept_busy(service, window, now_ms)
         or any(_is_unwell(it, window, now_ms) for it in needed)
         or any(
             it.is_cause

@@ -5,8 +5,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.agents.fixes import planning as guarded
+from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
 from engine.agents.fixes.remedy import IncidentView
 from engine.consensus.cluster.approval_reasons import (
+    ALWAYS_ASKS,
     BLAMED_BY_ELIMINATION,
     FAULT_RETURNED,
     WAITS_FOR_PEER,
@@ -25,7 +27,12 @@ from engine.core.types import (
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
-from engine.symptoms.traffic_suspects import GATEWAY_STATUSES, RECENT_MS, traffic_suspects
+from engine.symptoms.traffic_suspects import (
+    GATEWAY_STATUSES,
+    RECENT_MS,
+    fails_only_on_some_routes,
+    traffic_suspects,
+)
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import Availability
@@ -63,6 +70,11 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
             # A monitored peer that shows no fault may be blocked by this service's own sessions.
             is_futile=wait.is_connecting or not wait.service,
         )
+    has_full_pool = exhausted_resource(service, window, now_ms) not in ("", HEAP)
+    if has_full_pool and is_kept_busy(service, window, now_ms):
+        why = "slow queries or a surge of requests may be filling its pool"
+        step = f"check the queries and the busiest clients of {service}"
+        return RestartDoubt(WAITS_FOR_PEER, why, step, is_futile=True)
     if suspected.kind not in _SYMPTOM_KINDS:
         return None
     if _is_unreached_store(service, window, now_ms):
@@ -105,6 +117,8 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
     if machine.law.fold >= 5:
+        if _interrupts_working_routes(plan, window, view.now_ms):
+            reasons.add(ALWAYS_ASKS)
         return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
     return None if reasons and machine.mode(plan, view.incident) is Policy.AUTO else plan
 
@@ -115,6 +129,17 @@ def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
         return False  # A person decides on a requested plan.
     own = with_approval_reasons(plan, view)
     return own is None or bool(own.approval_reasons and not plan.approval_reasons)
+
+
+def _interrupts_working_routes(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether ``plan`` restarts an exhausted service that still serves most requests."""
+    return any(
+        isinstance(it, RestartService)
+        and not _is_down(it.service, window, now_ms)
+        and exhausted_resource(it.service, window, now_ms)
+        and fails_only_on_some_routes(window, it.service, now_ms)
+        for it in plan.actions
+    )
 
 
 def _is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
