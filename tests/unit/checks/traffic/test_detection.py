@@ -174,7 +174,7 @@ def test_one_client_cannot_open_an_incident_while_others_are_served() -> None:
     sporadic = change(lambda _: site.rng.random() < 0.01, status=500)
     one_client = change(lambda _: site.rng.random() < 0.5, status=500, client=99)
     site.stays_quiet(120, lambda it: one_client(it) or sporadic(it))
-    assert {it.limit for it in site.result.findings} == {1}
+    assert {it.limit for it in site.result.findings if it.object.kind != "client"} == {1}
 
 
 def test_client_errors_and_health_checks_are_not_counted() -> None:

@@ -1,0 +1,105 @@
+"""A block reaches only the reported client and the web ports, and the kernel ends it."""
+
+import asyncio
+import ctypes
+import os
+import shutil
+import socket
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.fix_readings import ClientBlock
+from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.checks.traffic.saturation import SATURATION
+from engine.consensus.cluster.generic_actions import block_action
+from engine.core.clock import SystemClock
+from engine.remediation.actions.action_log import ActionLog
+from engine.remediation.actions.block_client import MAX_BLOCKS_PER_HOUR, BlockClientHandler
+from engine.remediation.actions.firewall import Firewall, Iptables, Nftables
+from engine.remediation.orchestrators.action_context import ActionContext
+from engine.remediation.orchestrators.tools import ActionRefusedError
+
+CLIENT, VISITOR = "203.0.113.77", "203.0.113.78"
+BLOCK = ClientBlock(proxy="proxy", address=CLIENT, ports=(80, 443))
+ACTION = block_action(BLOCK, "", 900)
+_CLONE_NEWNET = 0x40000000
+
+
+@pytest.fixture(params=["nft", "iptables"])
+def firewall(request) -> Iterator[Firewall]:
+    """Move this thread, and the tools that it starts, into an empty network namespace."""
+    libc, tool = ctypes.CDLL(None), shutil.which(request.param)
+    with Path("/proc/thread-self/ns/net").open() as original:
+        if not tool or not shutil.which("ip") or os.geteuid() or libc.unshare(_CLONE_NEWNET):
+            pytest.skip(f"needs {request.param}, ip and a network namespace")
+        try:
+            for command in ("link set lo up", "route add local 203.0.113.0/24 dev lo"):
+                subprocess.run(["ip", *command.split()], check=True)
+            with socket.create_server(("127.0.0.1", 443)), socket.create_server(("127.0.0.1", 22)):
+                yield Nftables(tool) if request.param == "nft" else Iptables(tool, SystemClock())
+        finally:
+            assert libc.setns(original.fileno(), _CLONE_NEWNET) == 0
+
+
+def connects(source: str, port: int) -> bool:
+    try:
+        socket.create_connection(("127.0.0.1", port), 0.5, (source, 0)).close()
+    except TimeoutError:
+        return False
+    return True
+
+
+def handler_for(firewall, limit: ActionLog, *, floods: bool = True, kernel=BLOCK):
+    finding = CheckFinding(
+        check=SATURATION.id,
+        severity=FindingSeverity.CRITICAL,
+        object=CheckedObject("client", CLIENT),
+        summary="",
+        client_block=BLOCK,
+    )
+    report = CheckReport(at_ms=1, findings=(finding,) * floods)
+    return BlockClientHandler(lambda: report, lambda _: kernel, lambda: firewall, limit)
+
+
+def test_a_block_spares_ssh_and_other_clients_and_can_be_undone(firewall, tmp_path):
+    limit, undo = ActionLog(tmp_path / "log", SystemClock()), replace(ACTION, is_undo=True)
+    context = ActionContext("id", tmp_path, lambda: None, lambda _: None, ())
+    handler = handler_for(firewall, limit)
+    assert asyncio.run(handler.verify(ACTION))
+    assert not asyncio.run(handler.apply(ACTION, context))
+    assert not asyncio.run(handler.verify(ACTION))
+    assert not connects(CLIENT, 443)
+    assert connects(CLIENT, 22)
+    assert connects(VISITOR, 443)
+
+    later = handler_for(firewall, limit, floods=False)
+    assert not asyncio.run(later.apply(undo, context))
+    assert not asyncio.run(later.verify(undo))
+    assert connects(CLIENT, 443)
+
+
+def test_the_kernel_ends_a_block(firewall):
+    asyncio.run(firewall.block(replace(BLOCK, address="2001:db8::7"), 900))
+    asyncio.run(firewall.block(BLOCK, 1))
+    assert any(connects(CLIENT, 443) for _ in range(60))
+    assert asyncio.run(firewall.blocked()) == {"2001:db8::7": {80, 443}}
+
+
+async def test_a_block_needs_the_finding_the_kernel_and_room_in_the_limit(tmp_path):
+    limit = ActionLog(tmp_path / "log", SystemClock())
+    assert await handler_for(None, limit).dry_run(ACTION)
+    for handler, action in (
+        (handler_for(None, limit, floods=False), ACTION),
+        (handler_for(None, limit, kernel="it has an SSH session"), ACTION),
+        (handler_for(None, limit), block_action(replace(BLOCK, address=VISITOR), "", 900)),
+    ):
+        with pytest.raises(ActionRefusedError):
+            await handler.dry_run(action)
+    for _ in range(MAX_BLOCKS_PER_HOUR):
+        limit.record("block client")
+    with pytest.raises(ActionRefusedError, match="within an hour"):
+        await handler_for(None, limit).dry_run(ACTION)
