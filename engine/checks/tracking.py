@@ -18,6 +18,8 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.traffic.blocking import parse_address
+from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
@@ -32,6 +34,7 @@ MAX_TOTALS = 256
 MAX_NUMBER = (1 << 63) - 1
 """A monitored system can report any number, but a node forwards only those of 64 bits."""
 
+_KEPT = "<kept>"
 _Identity = tuple[str, str, CheckedObject]
 
 
@@ -137,9 +140,11 @@ class ReportBuilder:
             externals=tuple(external for it in working for external in it.externals),
         )
 
-    def _text(self, text: str) -> str:
-        """Return ``text`` as one redacted line of limited length."""
-        return " ".join(self._redact(text[: 4 * MAX_TEXT_CHARS]).split())[:MAX_TEXT_CHARS]
+    def _text(self, text: str, kept: str = "") -> str:
+        """Return ``text`` as one line of limited length, in which all but ``kept`` is redacted."""
+        start = text[: 4 * MAX_TEXT_CHARS]
+        redacted = self._redact(start.replace(kept, _KEPT) if kept else start)
+        return " ".join(redacted.replace(_KEPT, kept).split())[:MAX_TEXT_CHARS]
 
     def _cleaned(self, finding: CheckFinding) -> CheckFinding:
         """Limit and redact the texts of ``finding``.
@@ -150,16 +155,18 @@ class ReportBuilder:
         command = finding.next_command
         is_safe = len(command) <= MAX_TEXT_CHARS and command.isprintable()
         name = "".join(it for it in finding.object.name[:MAX_NAME_CHARS] if it.isprintable())
+        # Nobody can stop a flood without the client's address.
+        kept = parse_address(name) if finding.check == SATURATION.id else ""
         return replace(
             finding,
             object=replace(finding.object, name=name),
-            summary=self._text(finding.summary),
+            summary=self._text(finding.summary, kept),
             session=finding.session
             and replace(finding.session, description=self._text(finding.session.description)),
             next_command=command if is_safe else "",
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
-            details=tuple(map(self._text, finding.details[:MAX_DETAILS])),
+            details=tuple(self._text(it, kept) for it in finding.details[:MAX_DETAILS]),
             cleanups=tuple(
                 replace(it, lines=tuple(map(self._text, it.lines))) for it in finding.cleanups
             ),
