@@ -67,5 +67,6 @@ def blocked_client(action: Repair, window: SlidingWindow, now_ms: int) -> str:
 
 
 def _block_for(finding: TrackedFinding) -> GenericAction | None:
-    block = finding.client_block if finding.is_critical else None
-    return block and block_action(block, finding.recorded.object.node, BLOCK_S)
+    if finding.client_block is None or not finding.is_critical:
+        return None
+    return block_action(finding.client_block, finding.recorded.object.node, BLOCK_S)

@@ -33,6 +33,7 @@ _CDNS = (
     *("35.191.0.0/16", "130.211.0.0/22"),
 )
 _UNSAFE = re.compile(r"[^A-Za-z0-9/_-]")
+_VERSION = re.compile(r"(?<=/)\d+(?:\.\d+){3}")
 _RULES = {
     "nginx": (
         "deny {};",
@@ -139,4 +140,6 @@ def agent_rule(server: str, agent: str) -> str:
     if rules is None or sum(map(str.isalnum, pattern)) < len(pattern) / 3:
         return ""  # So many wildcards would match other user agents.
     end = "$" if len(agent) < MAX_AGENT_CHARS else ""
-    return rules[2].format(f"^{pattern[:MAX_AGENT_CHARS]}{end}")
+    # A version such as 120.0.0.0 looks like an address, which reports would hide.
+    pattern = _VERSION.sub("[0-9.]+", pattern[:MAX_AGENT_CHARS])
+    return rules[2].format(f"^{pattern}{end}")

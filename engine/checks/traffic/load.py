@@ -7,7 +7,6 @@ because a site that is broken for another reason has a busiest client too.
 
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
-from itertools import chain
 
 import msgspec
 
@@ -29,7 +28,7 @@ PAUSE_BINS = 4
 """A surge begins after this many bins that have requests, but few of the source's."""
 SLOW_MS = 2_000
 MIN_VICTIMS, MIN_RISE = 3, 0.3
-MIN_SERVED = 5
+MIN_SERVED, MIN_VISITED_BINS = 5, 3
 MAX_LAG_MS, MAX_STALLED_LAG_MS = 120_000, 30_000
 """How long after a surge others may begin to fail, if the source is still served and if it is not."""
 _TURNED_AWAY = frozenset({101, 301, 308, 403, 429, 444})
@@ -232,8 +231,9 @@ def _surge(source: Source, bins: list[_Bin], now_ms: int, sampled_until_ms: int)
     is_harmful = _is_harmful(source, before, during, own, others)
     if not (is_harmful or before or now_ms - bins[0].start_ms < MAX_LAG_MS):
         return None  # The source has always been this busy.
-    earlier, ever = _sum(before, source), _sum(chain(before, during), source)
-    was_main_peer = earlier.requests >= max(MIN_SERVED, _sum(before).requests / 2)
+    # A load balancer takes part whenever there are visitors, unlike a client that flooded before.
+    visited = [source in it.sources for it in before if it.sources]
+    was_always_there = sum(visited) >= max(MIN_VISITED_BINS, 0.75 * len(visited))
     return Surge(
         kind=source[0],
         name=source[1],
@@ -242,7 +242,7 @@ def _surge(source: Source, bins: list[_Bin], now_ms: int, sampled_until_ms: int)
         others=others,
         age_ms=now_ms - during[0].start_ms,
         is_harmful=is_harmful,
-        is_shared=len(ever.variants) > 1 or was_main_peer,
+        is_shared=len(_sum(bins, source).variants) > 1 or was_always_there,
     )
 
 

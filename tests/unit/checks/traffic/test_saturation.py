@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
+from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.model import CheckFinding, FindingSeverity
+from engine.checks.tracking import ReportBuilder
 from engine.checks.traffic.blocking import (
     ProxyNetwork,
     address_rule,
@@ -97,11 +98,29 @@ def test_any_other_flood_is_named_but_not_blocked(flood, kind, name):
     assert found.severity is FindingSeverity.CRITICAL
 
 
-def test_the_finding_ends_with_the_flood():
+def test_the_finding_ends_with_the_flood_and_returns_with_the_next():
     site = Site()
     site.run(60)
     assert site.run(30, 499, one_client())
     assert site.run(21) is None
+    site.run(30)
+    assert site.run(15, 499, one_client()).client_block == BLOCK
+
+
+def test_a_peer_in_steady_use_may_be_a_load_balancer():
+    site = Site()
+    site.run(60, 200, lambda it: (FLOODER if it % 20 == 0 else f"192.0.2.{it % 20}", "-", 200))
+    found = site.run(25, 499, lambda _: (FLOODER, "-", 200))
+    assert (found.severity, found.client_block) == (FindingSeverity.CRITICAL, None)
+
+
+def test_a_report_shows_the_address_of_the_flooding_client_and_no_other():
+    builder = ReportBuilder(lambda it: re.sub(r"(\d+\.){3}\d+", "<ip>", it), lambda _: False)
+    collector = Site().collector
+    builder.add(collector)
+    found = replace(flooded(one_client()), details=(f"{FLOODER} and 192.0.2.9",))
+    builder.record(collector, CollectorResult((found,)), 1)
+    assert builder.report(1).findings[0].details == (f"{FLOODER} and <ip>",)
 
 
 @pytest.mark.parametrize(
