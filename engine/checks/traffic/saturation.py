@@ -23,6 +23,8 @@ SATURATION = Check(
     fault=FaultKind.OVERLOADED,
     opens_incident=False,
 )
+RULE_PREFIX = "To reject "
+"""The start of the detail that has the rule for the web server."""
 MAX_SHOWN_CHARS = 160
 _UNSHOWN = re.compile(r"[^A-Za-z0-9 /.,;:()+_-]")
 
@@ -117,7 +119,7 @@ def _advice(surge: Surge, surges: Sequence[Surge], server: str, objection: str) 
     else:
         what = "everybody with this user agent"
         rule = blocking.agent_rule(server, agent) if agent else ""
-    return [f"To reject {what} in {server}: {rule}", *lines] if rule else lines
+    return [f"{RULE_PREFIX}{what} in {server}: {rule}", *lines] if rule else lines
 
 
 def _context(surge: Surge, surges: Sequence[Surge]) -> list[str]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from engine.checks.traffic.saturation import RULE_PREFIX, SATURATION
 from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -413,6 +414,8 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     cause = account.suspects[0].finding if account.suspects else None
     if other := next((it for it in account.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
+    details = cause.details if cause is not None and cause.check == SATURATION.id else ()
+    yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
     if command := _next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 
