@@ -6,6 +6,7 @@ from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.cluster.catalogues import BLOCK_CLIENT
 from engine.consensus.cluster.generic_actions import block_action
 from engine.core.types import AssessmentVerdict, FaultKind, GenericAction, Hypothesis, Repair
+from engine.diagnosis.timing import SETTLE_MS
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -43,8 +44,10 @@ class FloodRemedy(Remedy):
         )
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
-        """Check whether a service that seems to hang has a surge that is not known to be harmful yet."""
-        service, window = hypothesis.service, view.window
+        """Check whether a surge may still turn out to be the cause, which an escalation should name."""
+        service, window, cause = hypothesis.service, view.window, view.cause
+        if cause is not None and cause.finding.check.id == SATURATION.id:
+            return view.now_ms - cause.finding.onset_ms < 2 * SETTLE_MS
         return (
             hypothesis.kind in _MIMICKED_KINDS
             and service in window.checks.emerging(SATURATION.id, view.now_ms)

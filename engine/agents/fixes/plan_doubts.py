@@ -24,13 +24,13 @@ from engine.core.types import (
     ServiceName,
     SignalKind,
 )
+from engine.diagnosis.timing import SETTLE_MS
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
 from engine.symptoms.traffic_suspects import (
     GATEWAY_STATUSES,
     RECENT_MS,
-    fails_only_on_some_routes,
     traffic_suspects,
 )
 from engine.telemetry.samples import HealthCheckResult
@@ -137,9 +137,18 @@ def _interrupts_working_routes(plan: RemediationPlan, window: SlidingWindow, now
         isinstance(it, RestartService)
         and not _is_down(it.service, window, now_ms)
         and exhausted_resource(it.service, window, now_ms)
-        and fails_only_on_some_routes(window, it.service, now_ms)
+        and _serves_most_requests(it.service, window, now_ms)
         for it in plan.actions
     )
+
+
+def _serves_most_requests(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    steps = [it for it in window.checks.requests.since(now_ms - SETTLE_MS) if it.target == service]
+    is_serving = 2 * sum(it.failed for it in steps) < sum(it.requests for it in steps)
+    is_unwell = window.bad_answers(service, 0, now_ms) or any(
+        it.is_site_outage and it.service == service for it in window.checks.critical(now_ms)
+    )
+    return is_serving and not is_unwell
 
 
 def _is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:

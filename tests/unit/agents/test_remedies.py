@@ -121,6 +121,7 @@ def test_a_swarm_with_an_older_action_catalogue_proposes_no_newer_actions() -> N
 def test_every_proposable_action_fixes_some_kind_of_fault() -> None:
     with_remedy = {it.__struct_config__.tag for it in get_args(GuardedAction)}
     proposable = {rule.action for rule in NEWEST.rules if rule.proposable}
+    with_remedy |= {it.kind for it in (*REMEDIES, *LAST_REMEDIES)}
     assert proposable - with_remedy == set(FAULTS_BY_ACTION)
     assert not is_remedy_for(
         SetParameter(CART, RuntimeParameterKind.SETTINGS, "r2", "r1"), FaultKind.CRASH

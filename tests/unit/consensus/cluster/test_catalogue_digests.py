@@ -23,6 +23,7 @@ PINNED = [
     (5, "f8af5e942692444737f754b1"),
     (5, "d82ddf79dfa627528db38c3b"),
     (5, "ff2c038dba704e8fbd262aa0"),
+    (5, "e8ff368ce550878f7fab3f97"),
 ]
 """Format and digest prefix of each catalogue. Never edit a row. Formats 1 to 4 are closed."""
 
