@@ -8,6 +8,7 @@ import pytest
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.processes import SHED_S
+from engine.agents.fixes.registry import LAST_REMEDIES, REMEDIES
 from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
