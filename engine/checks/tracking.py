@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from itertools import compress
 
 from msgspec.structs import replace
 
@@ -20,6 +19,8 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.traffic.blocking import parse_address
+from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
@@ -34,6 +35,7 @@ MAX_TOTALS = 256
 MAX_NUMBER = (1 << 63) - 1
 """A monitored system can report any number, but a node forwards only those of 64 bits."""
 
+_KEPT = "<kept>"
 _Identity = tuple[str, str, CheckedObject]
 
 
@@ -91,7 +93,7 @@ class ReportBuilder:
         state.findings = {it.identity: it for it in dated}
         self.system_map = result.system_map or self.system_map
         state.sites, state.externals = result.sites, result.externals
-        state.chains = tuple(replace(it, lines=self._chain(it.lines)) for it in result.chains)
+        state.chains = tuple(replace(it, lines=_limited(it.lines)) for it in result.chains)
         state.walked_ms = result.walked_ms
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
@@ -145,15 +147,11 @@ class ReportBuilder:
             walked_ms=next((it.walked_ms for it in working if it.walked_ms is not None), None),
         )
 
-    def _text(self, text: str) -> str:
-        """Return ``text`` as one redacted line of limited length."""
-        return " ".join(self._redact(text[: 4 * MAX_TEXT_CHARS]).split())[:MAX_TEXT_CHARS]
-
-    def _chain(self, lines: Sequence[str]) -> tuple[str, ...]:
-        """Limit a chain, whose last lines matter most. A line that was cut must not be a command."""
-        kept = lines if len(lines) <= MAX_DETAILS else (lines[0], *lines[1 - MAX_DETAILS :])
-        is_whole = (len(it) <= MAX_TEXT_CHARS or not it.startswith("Next: ") for it in kept)
-        return tuple(map(self._text, compress(kept, is_whole)))
+    def _text(self, text: str, kept: str = "") -> str:
+        """Return ``text`` as one line of limited length, in which all but ``kept`` is redacted."""
+        start = text[: 4 * MAX_TEXT_CHARS]
+        redacted = self._redact(start.replace(kept, _KEPT) if kept else start)
+        return " ".join(redacted.replace(_KEPT, kept).split())[:MAX_TEXT_CHARS]
 
     def _cleaned(self, finding: CheckFinding) -> CheckFinding:
         """Limit and redact the texts of ``finding``.
@@ -164,17 +162,19 @@ class ReportBuilder:
         command = finding.next_command
         is_safe = len(command) <= MAX_TEXT_CHARS and command.isprintable()
         name = "".join(it for it in finding.object.name[:MAX_NAME_CHARS] if it.isprintable())
+        # Nobody can stop a flood without the client's address.
+        kept = parse_address(name) if finding.check == SATURATION.id else ""
         return replace(
             finding,
             object=replace(finding.object, name=name),
-            summary=self._text(finding.summary),
+            summary=self._text(finding.summary, kept),
             session=finding.session
             and replace(finding.session, description=self._text(finding.session.description)),
             next_command=command if is_safe else "",
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
-            details=tuple(map(self._text, finding.details[:MAX_DETAILS])),
-            chain=self._chain(finding.chain),
+            chain=_limited(finding.chain),
+            details=tuple(self._text(it, kept) for it in finding.details[:MAX_DETAILS]),
             cleanups=tuple(
                 replace(it, lines=tuple(map(self._text, it.lines))) for it in finding.cleanups
             ),
@@ -183,6 +183,13 @@ class ReportBuilder:
                 finding.certificate_fix, description=self._text(finding.certificate_fix.description)
             ),
         )
+
+
+def _limited(chain: Sequence[str]) -> tuple[str, ...]:
+    """Shorten a chain, whose last lines matter most. The walk has redacted it. No command is cut."""
+    kept = chain if len(chain) <= MAX_DETAILS else (chain[0], *chain[1 - MAX_DETAILS :])
+    whole = (it for it in kept if len(it) <= MAX_TEXT_CHARS or not it.startswith("Next: "))
+    return tuple(it.strip()[:MAX_TEXT_CHARS] for it in whole)
 
 
 def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:

@@ -8,6 +8,7 @@ import pytest
 from engine.agents.detect import detection
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.processes import SHED_S
+from engine.agents.fixes.registry import LAST_REMEDIES, REMEDIES
 from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.agents.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
@@ -121,6 +122,7 @@ def test_a_swarm_with_an_older_action_catalogue_proposes_no_newer_actions() -> N
 def test_every_proposable_action_fixes_some_kind_of_fault() -> None:
     with_remedy = {it.__struct_config__.tag for it in get_args(GuardedAction)}
     proposable = {rule.action for rule in NEWEST.rules if rule.proposable}
+    with_remedy |= {it.kind for it in (*REMEDIES, *LAST_REMEDIES)}
     assert proposable - with_remedy == set(FAULTS_BY_ACTION)
     assert not is_remedy_for(
         SetParameter(CART, RuntimeParameterKind.SETTINGS, "r2", "r1"), FaultKind.CRASH
