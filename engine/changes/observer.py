@@ -112,7 +112,7 @@ class PartsReading(msgspec.Struct, frozen=True, kw_only=True):
     unreadable: tuple[str, ...] = ()
     """One sentence for each part that cannot be read, with the permission that is needed."""
     forgotten: tuple[tuple[str, ChangeKind, str], ...] = ()
-    """The parts whose known state is dropped without a change. If they are in ``parts``, they start anew."""
+    """The parts whose known state is dropped without a change. If they are in ``parts``, they start again."""
     is_complete: bool = False
     """Whether an observer of the machine has read its whole subject, which then counts as compared."""
 

@@ -65,14 +65,14 @@ async def run_checks(
     )
     checks_machine = has_machine_checks(settings, paths)
 
+    def machine_state() -> MachineState:
+        return MachineState(scheduler.report, walked() if walked else (), scheduler.collectors)
+
     def collectors(targets: Sequence[ServiceTarget]) -> Iterator[Collector]:
         if checks_machine:
             yield from of_machine(targets)
         if checks_machine and targets and settings.checks.map and walked is not None:
-            yield WalkCollector(
-                lambda: MachineState(scheduler.report, walked(), scheduler.collectors),
-                settings.checks.site,
-            )
+            yield WalkCollector(machine_state, settings.checks.site)
         if settings.prometheus:
             # aiohttp takes a third of a second to import.
             from engine.server.exporter_checks import exporter_collectors

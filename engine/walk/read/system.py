@@ -197,7 +197,8 @@ class LocalSystem:
             return ()
         directory = unit.get("WorkingDirectory") or "/"
         argv = (words[0], *check_arguments(server, words, directory))
-        variables = dict(it.partition("=")[::2] for it in unit.get("Environment", "").split())
+        settings = (it.partition("=") for it in unit.get("Environment", "").split())
+        variables = {name: value for name, _, value in settings}
         for user in self._users(service)[:1]:
             with suppress(OSError):
                 result = run_as(user, argv, TEST_TIMEOUT_S, variables=variables)
