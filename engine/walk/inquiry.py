@@ -57,6 +57,7 @@ class Inquiry:
         self._services, self._system, self._symptom = services, system, symptom
         self._asked: dict[str, Cause | None] = {}
         self._connections: dict[tuple[str, Address], int | None] = {}
+        self._idle: dict[str, Cause | None] = {}
         self.steps: list[Step] = []
 
     def ask(
@@ -315,15 +316,27 @@ class Inquiry:
             errors = errors_in(self._system.last_lines(service.name))
             in_use = (at for it in errors if it.number == errno.EADDRINUSE for at in it.addresses)
             definition = without_callees(self._system.definition(service.name))
+            refused = (
+                at for it in errors if it.number == errno.ECONNREFUSED for at in it.addresses
+            )
+            # A worker's command may name the server that it calls.
+            is_caller = any(is_same(address, it) for it in refused)
             if any(is_same(address, it) for it in in_use) or (
-                errors and names_address(definition, address)
+                errors and not is_caller and names_address(definition, address)
             ):
-                self.steps.append(Step(f"{service.name} does not listen", StepResult.FAILED))
-                return self._why_no_start(service, None)
+                return self._why_idle(service)
         # A convention, such as a well-known port, is no proof.
         label = address.path or self._system.port_name(address.port)
         named = (it for it in stopped if _stem(it) in label)
         return suspected(next(filter(None, map(self.ask, named)), None))
+
+    def _why_idle(self, service: WalkedService) -> Cause | None:
+        """Ask a running service once why it does not listen. Its errors may lead back to it."""
+        if service.name not in self._idle:
+            self._idle[service.name] = None
+            self.steps.append(Step(f"{service.name} does not listen", StepResult.FAILED))
+            self._idle[service.name] = self._why_no_start(service, None)
+        return self._idle[service.name]
 
     def _why_not_running(self, service: WalkedService) -> Cause:
         name, subject = service.name, CheckedObject("service", service.name)
