@@ -27,7 +27,7 @@ _ERROR = re.compile(
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
     r"|not known|in use"
 )
-_EXCEPTION = re.compile(r"\b[\w.]*(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
+_EXCEPTION = re.compile(r"(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
 _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")
 _MILD = re.compile(r"(?i)^.{0,60}?\b(?:warn(?:ing)?|notice|info|debug|deprecated)\b")
 _FRAME = re.compile(r"\s+\S|Traceback \(most|#\d+ |During handling of|The above exception")
@@ -42,14 +42,19 @@ _NODE_FRAME = re.compile(r"(?:- |\s+at (?:.* \()?(?:file://)?|\s+from )(/[^\s:()
 _LOCATED = r"{0}\W*(?::|(?:on |at )?line )\d|line \d+ (?:of|in) \W?{0}"
 _VISITORS_FILE = re.compile(
     r"(?i)(?:open|stat|realpath)\(\) \"|\" is not found|File does not exist"
+    r"|(?-i:(?<![Ff]ile )\bNot Found: /)|No route (?:matches|found for)"
 )
+_NOT_SERVED = re.compile(
+    r'" (?:failed|is not found) \((?:2|20|36): |(?<![Ff]ile )\bNot Found: /|No route matches|No route found for'
+)
+"""A line about a URL that does not exist. The visitor has chosen the other words in it."""
 _UNRESOLVED = re.compile(
     r"(?i)name or service not known|name resolution|ENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
     r"|could not (?:translate|resolve) host|host not found|could not be resolved|UnknownHost"
     r"|unknown (?:mysql )?server host"
 )
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
-_HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?:[a-z][\w-]*\.)+[a-z]{2,})"
+_HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?<!-)(?:[a-z][\w-]*+\.)+[a-z]{2,})"
 _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
 _BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
 _SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
@@ -83,7 +88,7 @@ class LoggedError(NamedTuple):
     @property
     def key(self) -> str:
         """The text without times and ids, which is the same if the error repeats."""
-        return re.sub(r"\w*\d\w*", "#", self.line) + "".join(map(str, self.addresses))
+        return re.sub(r"\b[^\W\d]*+\d\w*", "#", self.line) + "".join(map(str, self.addresses))
 
     @property
     def relative_paths(self) -> list[str]:
@@ -149,6 +154,8 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     number, addresses = _error_number(line), _addresses(line)
     if number == errno.EADDRINUSE and not addresses:
         addresses = _addresses(" ".join(lines[index + 1 : index + 4]))
+    if _NOT_SERVED.search(lines[index]):
+        number = errno.ENOENT
     is_visitors = number == errno.ENOENT and bool(_VISITORS_FILE.search(lines[index]))
     return LoggedError(line, number, paths, addresses, source, is_visitors)
 
