@@ -10,6 +10,9 @@ from engine.walk.model import NEW_S, Cause, PathProblem, PathTest
 
 _DENIED = (PathProblem.NOT_ENTERED, PathProblem.NOT_READ, PathProblem.NOT_WRITTEN)
 _NEEDED_FILE = re.compile(r"^/(?:etc|usr)/|\.(?:php|py|rb|[cm]?js|so|conf|ini|env|pem|key)$")
+_BUSY = re.compile(r"/root|/(?:home|var/(?:lib|log|spool))/[^/]+")
+"""Paths that are private by design, and whose content changes all the time."""
+_RUNTIME = ("/run/", "/var/run/", "/tmp/", "/var/tmp/")  # noqa: S108 - Only compared.
 EXPECTED_PROBLEMS: dict[int, tuple[PathProblem, ...]] = {
     errno.EACCES: _DENIED,
     # Many programs report a file that they may not reach as one that does not exist.
@@ -41,9 +44,13 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     is_file_system = test.problem in (PathProblem.READ_ONLY, PathProblem.FULL)
     # A cache or a temporary directory changes all the time, and often lacks a file.
     is_routine = test.problem is PathProblem.MISSING and not _NEEDED_FILE.search(path)
+    if test.problem in (PathProblem.NOT_ENTERED, PathProblem.NOT_READ):
+        is_routine = bool(_BUSY.fullmatch(path)) and not test.was_restricted
+    # The finding would rule out the restart that creates the path again.
+    is_runtime = test.problem is PathProblem.MISSING and path.startswith(_RUNTIME)
     return Cause(
         *(is_tied and test.is_certain, CheckedObject("path", path), summary, command),
         services=(service,),
         is_new=is_file_system or (test.age_s < NEW_S and not is_routine),
-        check="" if is_file_system else UNUSABLE_PATH.id,
+        check="" if is_file_system or is_runtime else UNUSABLE_PATH.id,
     )
