@@ -55,9 +55,16 @@ def _status(path: str) -> os.stat_result | None:
     return None
 
 
-def file_lines(path: str, start: int | None = None) -> list[str]:
-    """Return the lines of a log from the offset ``start``, by default its last lines."""
+def file_lines(
+    path: str, start: int | None = None, identity: tuple[int, int] | None = None
+) -> list[str]:
+    """Return the lines of a log from the offset ``start``, by default its last lines.
+
+    Nothing is read unless the file has the device and inode in ``identity``, if that is given.
+    """
     with suppress(OSError), _opened(path) as (descriptor, status):
+        if identity not in (None, (status.st_dev, status.st_ino)):
+            return []
         offset = max(0, status.st_size - MAX_BYTES) if start is None else start
         lines = os.pread(descriptor, MAX_BYTES, offset).decode(errors="replace").splitlines()
         return lines[-MAX_LINES:] if start is None else lines[:MAX_LINES]
@@ -87,7 +94,9 @@ def _journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
             message, at_s = entry.get("MESSAGE") or "", int(entry["__REALTIME_TIMESTAMP"]) / 1e6
             # The journal gives a message with control characters as a list of bytes.
             text = message if isinstance(message, str) else bytes(message).decode(errors="replace")
-            unit = str(entry.get("_SYSTEMD_USER_UNIT") or entry.get("_SYSTEMD_UNIT"))
+            # Any user can give a unit the name of one of the system's.
+            own = entry.get("_SYSTEMD_USER_UNIT")
+            unit = f"user/{own}" if own else str(entry.get("_SYSTEMD_UNIT"))
             found += (_Entry(unit, at_s, it) for it in text.splitlines())
     return found
 
@@ -139,6 +148,11 @@ class ServiceLogs:
                 own |= {it.identity: it.link for it in written if _is_error_log(it.path)}
         return found
 
+    def _lines(self, path: str, start: int | None = None) -> list[str]:
+        """Read a log. A process can make its descriptor lead to a file that it may not read."""
+        opened = (at for own in self._open_files.values() for at, it in own.items() if it == path)
+        return file_lines(path, start, next(opened, None) if _DESCRIPTOR.fullmatch(path) else None)
+
     def _files(self, service: WalkedService) -> list[str]:
         found = dict(self._open_files[service.name])
         if service.directories and not service.is_container:
@@ -172,7 +186,9 @@ class ServiceLogs:
         for service in (self._services[it] for it in names):
             entries = self._output(service, journal, since_s)
             lines = found[service.name] = [it.text for it in entries]
-            lines += (it for path, at in sizes[service.name].items() for it in file_lines(path, at))
+            lines += (
+                it for path, at in sizes[service.name].items() for it in self._lines(path, at)
+            )
         return found
 
     def _journal_since(self, since_s: float) -> list[_Entry]:
@@ -182,7 +198,7 @@ class ServiceLogs:
     def _output(
         self, service: WalkedService, journal: Sequence[_Entry], since_s: float
     ) -> list[_Entry]:
-        unit = service.unit or service.user_unit
+        unit = service.unit or f"user/{service.user_unit}"
         return [it for it in journal if it.unit == unit] + self._container_output(service, since_s)
 
     def _container_output(self, service: WalkedService, since_s: float = 0) -> list[_Entry]:
@@ -212,7 +228,7 @@ class ServiceLogs:
             found = self._recent[name] = [LogLine(now_s - it.at_s, it.text) for it in entries]
             for path in self._files(service):
                 if (at := _status(path)) and now_s - at.st_mtime < RECENT_S:
-                    found += dated(file_lines(path), now_s - at.st_mtime, RECENT_S)
+                    found += dated(self._lines(path), now_s - at.st_mtime, RECENT_S)
         return self._recent.get(name, [])
 
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
@@ -233,6 +249,6 @@ class ServiceLogs:
         for path in self._files(service):
             age_s = self._now_s - at.st_mtime if (at := _status(path)) else 0
             found += (
-                it.text for it in dated(file_lines(path)[-50:], age_s, min(span_s, age_s + 10))
+                it.text for it in dated(self._lines(path)[-50:], age_s, min(span_s, age_s + 10))
             )
         return found
