@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.checks.datastores.read.processes import path_in_root
+from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago
 
@@ -48,7 +49,7 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
     found = _recent_entries(list(dict.fromkeys(pending)), now_s - RECENT_S)
     changed: list[ChangedFile] = []
     for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
-        shown, age_s = path.removeprefix(root), max(0, now_s - status.st_ctime)
+        shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
         if not stat.S_ISDIR(status.st_mode) or status.st_ctime > status.st_mtime + 1:
             changed.append(ChangedFile(shown, attributes_of(status), age_s))
         elif not changed:

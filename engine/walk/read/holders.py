@@ -19,7 +19,7 @@ def _process(pid: int) -> Process | None:
     found = read_process_stat(pid)
     if found is None:
         return None
-    return Process(pid, redact_example(found.name), found.state.upper() == "T")
+    return Process(pid, redact_example(found.name), found.state == "T")
 
 
 def port_holder(network_pid: int, port: int) -> Process | None:
