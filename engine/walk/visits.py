@@ -1,13 +1,14 @@
 """Finds the routes of a site whose visitors' requests fail. They are never requested again. No I/O."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 
-from engine.checks.traffic.request_samples import LoggedRequest
+from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.checks.traffic.routes import without_site
 from engine.walk.model import FailedVisits
 
-RECENT_MS, MIN_FAILURES = 120_000, 3
+RECENT_MS, MIN_FAILURES, TOGETHER_MS = 120_000, 3, 2_000
 
 
 def failed_visits(
@@ -36,12 +37,23 @@ def failed_visits(
     route = max(current, key=lambda it: (it in served, len(current[it])))
     last = current[route][-MIN_FAILURES:]
     began_ms = min(it.sample.at_ms - max(0, it.sample.duration_ms) for it in last)
+    broken = [it.sample for name, own in current.items() if name in served for it in own]
     return FailedVisits(
         total=sum(map(len, current.values())),
         route=route,
         status=Counter(it.sample.status for it in last).most_common(1)[0][0],
         age_s=max(0, now_ms - began_ms) / 1_000,
         services=tuple(dict.fromkeys(filter(None, (it.upstream_service for it in last)))),
-        is_outage=sum(len(it) for name, it in current.items() if name in served) >= MIN_FAILURES,
+        is_outage=len(broken) >= MIN_FAILURES and not _is_closed_tab(broken),
         has_worked=route in served,
+    )
+
+
+def _is_closed_tab(failed: Sequence[RequestSample]) -> bool:
+    """Check for different requests that were abandoned at once, in a log without durations."""
+    times = [it.at_ms for it in failed]
+    return (
+        all(it.status == ABANDONED and it.duration_ms < 0 for it in failed)
+        and len({it.route for it in failed}) == len(failed)
+        and max(times) - min(times) <= TOGETHER_MS
     )
