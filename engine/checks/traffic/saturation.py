@@ -15,7 +15,8 @@ SATURATION = Check(
     title="One client, user agent or route takes a site's capacity",
     why="Its requests occupy the workers, so other users wait or get errors.",
     condition="The finding is informational if a client, a user agent or a route has surged to most "
-    "of a site's requests (at least 60 in 30 s) or of its request time. Crawlers count. The finding "
+    "of a site's requests (at least 60 in 30 s) or of its request time. Crawlers count. A user agent or "
+    "a route that does no harm needs 300 requests. The finding "
     "is critical if, within two minutes of that surge, the share of other requests that fail or "
     "take 2 s has risen by 30 percentage points.",
     unit="requests in 30 s",
@@ -26,6 +27,8 @@ SATURATION = Check(
 RULE_PREFIX = "To reject "
 """The start of the detail that has the rule for the web server."""
 MAX_SHOWN_CHARS = 160
+MIN_SHARED_REQUESTS = 300
+"""Ordinary visitors share browsers and routes, so a smaller surge of one counts only if it does harm."""
 _UNSHOWN = re.compile(r"[^A-Za-z0-9 /.,;:()+_-]")
 
 BlockFinder = Callable[[str], ClientBlock | str]
@@ -45,7 +48,7 @@ def main_surge(surges: Sequence[Surge], trusted_proxies: Sequence[str]) -> Surge
 
     def can_be_blamed(it: Surge) -> bool:
         if it.kind != CLIENT:
-            return True
+            return it.is_harmful or it.own.requests >= MIN_SHARED_REQUESTS
         address = blocking.parse_address(it.name)
         return bool(address) and not blocking.is_known_proxy(address, trusted_proxies)
 

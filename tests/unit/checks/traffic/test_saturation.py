@@ -137,6 +137,12 @@ def test_a_busy_client_is_not_blamed_for_other_faults(busy_s, visitors, own):
     assert found is None or found.severity is FindingSeverity.INFO
 
 
+def test_a_few_more_visitors_with_the_same_browser_are_no_surge():
+    site = Site()
+    site.run(60)
+    assert site.run(10, 200, lambda it: (f"203.0.113.{it % 200}", "Firefox/1", 200)) is None
+
+
 def test_retries_after_an_outage_began_are_not_its_cause():
     site = Site()
     site.run(60)
