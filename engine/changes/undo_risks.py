@@ -8,6 +8,8 @@ from engine.changes.restored_secrets import removes_credential
 
 BUILD_OUTPUT = "build-output"
 DATA_STORE_VERSION = "data-store-version"
+FILE_PERMISSIONS = "file-permissions"
+"""Marks an undo in which a saved file differs only in its owner or mode."""
 LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
 PATH_PERMISSIONS = "path-permissions"
@@ -31,6 +33,10 @@ _WORDING = {
     DATA_STORE_VERSION: _Wording(
         "the undo changes the version of a data store",
         "The earlier version may be unable to read the data, so take a backup first.",
+    ),
+    FILE_PERMISSIONS: _Wording(
+        "the undo changes the owner or mode of a file",
+        "Check that the change was not intended.",
     ),
     LOCKFILES: _Wording(
         "the undo changes a lockfile, but not the installed dependencies",
@@ -78,6 +84,8 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
             found = found - unread | {UNCOMPARED_RELEASE}
         if _widens_access(current, saved):
             found.add(WEAKER_PROTECTION)
+        elif _differs_only_in_access(current, saved):
+            found.add(FILE_PERMISSIONS)
     if removes_credential(current, saved):
         found.add(WEAKER_PROTECTION)
     return tuple(sorted(found))
@@ -98,6 +106,13 @@ def risk_warning(risk: str) -> str:
     reason = risk_reason(risk)
     consequence = _WORDING[risk].consequence if risk in _WORDING else ""
     return f"{reason[0].upper()}{reason[1:]}. {consequence}".rstrip()
+
+
+def _differs_only_in_access(current: Part, saved: Part) -> bool:
+    now, then = current.restore, saved.restore
+    return current.content == saved.content and any(
+        now[it] != then[it] for it in ("mode", "uid", "gid") if it in now and it in then
+    )
 
 
 def _widens_access(current: Part, saved: Part) -> bool:

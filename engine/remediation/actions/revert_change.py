@@ -14,6 +14,7 @@ from engine.changes.observer import Part
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.saved_states import SavedStates
 from engine.changes.undo_risks import (
+    FILE_PERMISSIONS,
     PATH_PERMISSIONS,
     WEAKER_PROTECTION,
     merged_risks,
@@ -299,6 +300,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
     def _require_declared_risks(self, action: RevertChange, changes: Sequence[PartChange]) -> None:
         """Refuse a risk that nobody approved. Taking back an undo restores the user's own protection."""
         accepted = {*action.risks, *([WEAKER_PROTECTION] if self._is_reversal(action) else [])}
+        if WEAKER_PROTECTION in accepted:
+            accepted.add(FILE_PERMISSIONS)  # The same change of mode, in the other direction.
         for risk in merged_risks(undo_risks(*it) for it in changes):
             if risk not in accepted:
                 raise ActionRefusedError(f"approval is required, because {risk_reason(risk)}")

@@ -205,6 +205,18 @@ async def test_changed_permissions_are_widened_only_with_approval(site):
     assert site.conf.stat().st_mode & 0o777 == 0o644
 
 
+@pytest.mark.parametrize(("good", "bad"), [(0o600, 0o200), (0o755, 0o644), (0o600, 0o666)])
+async def test_any_mode_is_restored_only_with_approval(site, good, bad):
+    site.conf.chmod(good)
+    healthy = await site.current(APP)
+    site.conf.chmod(bad)
+
+    assert "approval is required" in (await site.perform(await site.undo_to(healthy))).reason
+    approved = await site.undo_to(healthy, risks=("file-permissions",))
+    assert (await site.perform(approved, 2)).outcome is OutcomeKind.DONE
+    assert site.conf.stat().st_mode & 0o777 == good
+
+
 async def test_a_newer_edit_by_a_person_is_not_overwritten(site):
     healthy = await site.current(APP)
     site.deploy("r2")
