@@ -6,6 +6,7 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from engine.changes.access.users import controller_of
 from engine.changes.machine.permissions import (
     PathAccess,
     PermissionChange,
@@ -94,4 +95,20 @@ class PermissionRestore:
         if stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
             # A user could have linked another user's file to this name.
             raise ActionRefusedError(f"{path} is not restored, because it has other hard links")
+        if (
+            wanted not in self._recorded
+            and _has_content(handle)
+            and controller_of([Path(path).parent])
+        ):
+            # This inode never had these permissions, so it may be another user's renamed file.
+            raise ActionRefusedError(
+                f"{path} is not restored, because a user may have moved other data to that name"
+            )
         return current, wanted
+
+
+def _has_content(handle: Path) -> bool:
+    if not handle.is_dir():
+        return handle.stat().st_size > 0
+    with os.scandir(handle) as entries:
+        return next(entries, None) is not None

@@ -174,6 +174,22 @@ async def test_a_path_that_is_not_as_planned_is_left_alone(machine, event):
     assert mode_of(machine.log) == before
 
 
+@pytest.mark.parametrize(
+    ("text", "outcome", "mode"),
+    [("private", OutcomeKind.NOT_DONE, 0o600), ("", OutcomeKind.DONE, 0o666)],
+    ids=["with content", "empty"],
+)
+async def test_a_file_that_a_user_may_have_moved_to_the_path_is_not_opened_up(
+    machine, monkeypatch, text, outcome, mode
+):
+    monkeypatch.setattr("engine.changes.access.users.writer_of", lambda *_: NOBODY)
+    (other := machine.log.with_name("other")).touch(0o600)
+    other.write_text(text)
+    other.rename(machine.log)
+    report = await machine.perform(await machine.plan())
+    assert (report.outcome, mode_of(machine.log)) == (outcome, mode)
+
+
 async def test_a_file_never_gets_a_setuid_bit_back(machine):
     machine.log.chmod(0o4755)
     await machine.changes()
