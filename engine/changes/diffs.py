@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 
+from engine.changes.machine.job_lines import without_arguments
 from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
@@ -59,7 +60,8 @@ def masked_diff(old: Part | None, new: Part | None, redact: Redactor) -> str:
     masker, size = LineMasker(part, (before, after), redact), 0
     lines = _unified(before, after)
     for mark, text in lines:
-        shown.append(mark + masker.mask(text))
+        line = masker.mask(text)
+        shown.append(mark + (without_arguments(part.name, line) if part.service == HOST else line))
         size += min(len(text), MAX_LINE_CHARS)
         if len(shown) >= MAX_DIFF_LINES or size >= MAX_DIFF_CHARS:
             if left := sum(1 for _ in lines):

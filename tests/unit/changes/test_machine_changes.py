@@ -158,6 +158,29 @@ def test_the_first_cron_job_is_a_change_whose_secrets_are_masked(machine):
     assert [it.summary for it in machine.read(observer)] == ["/etc/cron.d/backup was removed"]
 
 
+@pytest.mark.parametrize(
+    ("name", "head"),
+    [
+        ("etc/cron.d/backup", "0 3 * * mon root "),
+        ("var/spool/cron/crontabs/ana", "@daily "),
+        ("etc/anacrontab", "1 5 backup "),
+        ("etc/systemd/system/backup.service", "ExecStart="),
+    ],
+)
+def test_the_arguments_of_a_scheduled_job_are_not_shown(machine, name, head):
+    commands = {
+        "zip -P swordfish /srv/a.zip": "zip <secret> /srv/a.zip",
+        "cd /srv && ./backup.sh db swordfish": "cd /srv && ./backup.sh <secret>",
+        "wget -q https://example.test/cron/swordfish": "wget <secret>",
+        "lftp -u 'ana,a | swordfish'": "lftp <secret>",
+    }
+    machine.write("etc/systemd/system/backup.timer")
+    observer = machine.start(FileObserver("jobs", subjects.JOB_FILES, str(machine.root)))
+    machine.write(name, "".join(f"{head}{it}\n" for it in commands))
+    (added,) = machine.read(observer)
+    assert added.diff.splitlines()[3:] == [f"+{head}{it}" for it in commands.values()]
+
+
 def test_a_link_in_the_place_of_a_crontab_reveals_nothing(machine):
     machine.write("private", "unguessable\n")
     machine.write("var/spool/cron/crontabs/ana", "0 3 * * * true\n")
