@@ -114,11 +114,10 @@ def _advice(surge: Surge, surges: Sequence[Surge], server: str, objection: str) 
     """Return the rule for the web server, and why the firewall is not used."""
     lines = [f"The address is not blocked, because {objection}."] if objection else []
     agent = next((it.name for it in surges if it.kind == USER_AGENT), "")
-    is_forwarded = surge.kind == CLIENT and surge.own.is_forwarded
     may_be_proxy = surge.kind != CLIENT or surge.is_shared or blocking.is_internal(surge.name)
-    if is_forwarded or not may_be_proxy:
+    if not may_be_proxy:
         what = "the address"
-        rule = blocking.address_rule(server, surge.name, is_forwarded=is_forwarded)
+        rule = blocking.address_rule(server, surge.name, is_forwarded=surge.own.is_forwarded)
     else:
         what = "everybody with this user agent"
         rule = blocking.agent_rule(server, agent) if agent else ""

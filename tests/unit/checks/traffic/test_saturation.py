@@ -21,7 +21,8 @@ from engine.checks.traffic.blocking import (
     web_ports,
 )
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.saturation import SATURATION
+from engine.checks.traffic.load import Surge, Tally
+from engine.checks.traffic.saturation import SATURATION, _advice
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 from engine.core.procfs.tcp import TcpState, TcpTableRow
@@ -112,6 +113,26 @@ def test_a_peer_in_steady_use_may_be_a_load_balancer():
     site.run(60, 200, lambda it: (FLOODER if it % 20 == 0 else f"192.0.2.{it % 20}", "-", 200))
     found = site.run(25, 499, lambda _: (FLOODER, "-", 200))
     assert (found.severity, found.client_block) == (FindingSeverity.CRITICAL, None)
+
+
+@pytest.mark.parametrize(
+    ("address", "is_shared", "has_rule"),
+    [(FLOODER, False, True), (FLOODER, True, False), ("10.0.0.7", False, False)],
+    ids=["a client", "an unlisted CDN", "an outer load balancer"],
+)
+def test_no_rule_rejects_a_forwarded_address_that_may_be_a_proxy(address, is_shared, has_rule):
+    own = Tally(100, is_forwarded=True)
+    surge = Surge(
+        kind="client",
+        name=address,
+        own=own,
+        total=own,
+        others=Tally(),
+        age_ms=0,
+        is_harmful=True,
+        is_shared=is_shared,
+    )
+    assert any("return 429" in it for it in _advice(surge, [surge], "nginx", "")) == has_rule
 
 
 def test_a_report_shows_the_address_of_the_flooding_client_and_no_other():
