@@ -21,7 +21,8 @@ from engine.checks.traffic.blocking import (
     web_ports,
 )
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.saturation import SATURATION
+from engine.checks.traffic.load import Surge, Tally
+from engine.checks.traffic.saturation import SATURATION, _advice
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 from engine.core.procfs.tcp import TcpState, TcpTableRow
@@ -114,6 +115,26 @@ def test_a_peer_in_steady_use_may_be_a_load_balancer():
     assert (found.severity, found.client_block) == (FindingSeverity.CRITICAL, None)
 
 
+@pytest.mark.parametrize(
+    ("address", "is_shared", "has_rule"),
+    [(FLOODER, False, True), (FLOODER, True, False), ("10.0.0.7", False, False)],
+    ids=["a client", "an unlisted CDN", "an outer load balancer"],
+)
+def test_no_rule_rejects_a_forwarded_address_that_may_be_a_proxy(address, is_shared, has_rule):
+    own = Tally(100, is_forwarded=True)
+    surge = Surge(
+        kind="client",
+        name=address,
+        own=own,
+        total=own,
+        others=Tally(),
+        age_ms=0,
+        is_harmful=True,
+        is_shared=is_shared,
+    )
+    assert any("return 429" in it for it in _advice(surge, [surge], "nginx", "")) == has_rule
+
+
 def test_a_report_shows_the_address_of_the_flooding_client_and_no_other():
     builder = ReportBuilder(lambda it: re.sub(r"(\d+\.){3}\d+", "<ip>", it), lambda _: False)
     collector = Site().collector
@@ -135,6 +156,12 @@ def test_a_busy_client_is_not_blamed_for_other_faults(busy_s, visitors, own):
     site.run(busy_s // 10, visitors, one_client(own))
     found = site.run(40, visitors, one_client(own))
     assert found is None or found.severity is FindingSeverity.INFO
+
+
+def test_a_few_more_visitors_with_the_same_browser_are_no_surge():
+    site = Site()
+    site.run(60)
+    assert site.run(10, 200, lambda it: (f"203.0.113.{it % 200}", "Firefox/1", 200)) is None
 
 
 def test_retries_after_an_outage_began_are_not_its_cause():
