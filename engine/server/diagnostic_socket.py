@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import structlog
 
-from engine.checks.collector import Collector
+from engine.checks.collector import CheckUnavailableError, Collector
 from engine.config.loader import settings_of
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
@@ -148,7 +148,7 @@ def _walk(collectors: Sequence[Collector], query: WalkQuery) -> Diagnostics:
         raise QueryFailed("nothing can be walked, because the engine's machine has no map")
     try:
         lines = [line for it in walker.walk_now(query.target) for line in walk_lines(it)]
-    except Malformed as error:
+    except (Malformed, CheckUnavailableError) as error:
         raise QueryFailed(str(error)) from None
     shown = lines if query.log_lines else map(without_quotes, lines)
     return Diagnostics(tuple(shown) or ("No test of the engine's machine has failed.",))

@@ -8,7 +8,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult, RequestChain
+from engine.checks.collector import (
+    CheckContext,
+    CheckUnavailableError,
+    Collector,
+    CollectorResult,
+    RequestChain,
+)
 from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.sites.catalogue import WALK_CHECKS
 from engine.checks.sites.settings import SiteConfig
@@ -93,14 +99,20 @@ class WalkCollector(Collector):
 
         Raises:
             Malformed: ``target`` is no site and no service of this machine.
+            CheckUnavailableError: An earlier walk hangs.
         """
         return self._walk(target, self._state) if self._state is not None else []
 
     def _walk(self, target: str, state: MachineState) -> list[Walk]:
-        with self._turn:
+        # A test of a path on a dead mount never returns, and must not collect waiting threads.
+        if not self._turn.acquire(timeout=2 * TIME_LIMIT_S):
+            raise CheckUnavailableError("an earlier walk has not ended")
+        try:
             services, requests = walk_inputs(state.services, state.report, state.collectors)
             inputs = (services, state.report, self._settings, requests, self._reached)
             return list(run_walks(target, *inputs, TIME_LIMIT_S))
+        finally:
+            self._turn.release()
 
     def _result_of(
         self, walks: Iterable[Walk], system_map: SystemMap, now_ms: int

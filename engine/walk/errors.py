@@ -39,6 +39,7 @@ _PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
 _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
 _NODE_FRAME = re.compile(r"(?:- |\s+at (?:.* \()?(?:file://)?|\s+from )(/[^\s:()]+)")
+_DETAIL = re.compile(r" DETAIL: +(.*)")
 _LOCATED = r"{0}\W*(?::|(?:on |at )?line )\d|line \d+ (?:of|in) \W?{0}"
 _VISITORS_FILE = re.compile(
     r"(?i)(?:open|stat|realpath)\(\) \"|\" is not found|File does not exist"
@@ -145,6 +146,8 @@ def _unpacked(line: str) -> list[str]:
 
 def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0])
+    details = (it[1] for it in map(_DETAIL.search, lines[index + 1 : index + 2]) if it)
+    line = " ".join((line, *details))
     before = lines[max(0, index - 6) : index][::-1]
     frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in before)
     paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]

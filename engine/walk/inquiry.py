@@ -264,7 +264,8 @@ class Inquiry:
         services = [it for it in self._services.values() if not it.is_job]
         failed = [it.name for it in services if not (it.is_running or it.was_stopped)]
         if len(failed) == 1 and (cause := self.ask(failed[0])):
-            return replace(cause, is_confirmed=False, summary=f"{summary} {cause.summary}")
+            guess = f"{summary} The only failed service may be its server: {cause.summary}"
+            return replace(cause, is_confirmed=False, summary=guess)
         if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
             summary += f" Not running: {', '.join(stopped)}."
         called = {at for it in services for at in it.calls}
@@ -308,7 +309,11 @@ class Inquiry:
             lines = self._system.last_lines(name)
             own = (it for it in lines if re.search(r"(?i)listen|in use|already running", it))
             text = "\n".join((without_callees(self._system.definition(name)), *own))
-            if names_address(text, address) and (cause := self.ask(name)):
+            if (
+                names_address(text, address)
+                and not _was_refused(errors_in(lines), address)
+                and (cause := self.ask(name))
+            ):
                 return cause
         idle = [it for it in services if it.is_running and not (it.listeners or it.is_job)]
         for service in idle[:MAX_STOPPED] if not self.listening_at(address) else ():
@@ -316,13 +321,8 @@ class Inquiry:
             errors = errors_in(self._system.last_lines(service.name))
             in_use = (at for it in errors if it.number == errno.EADDRINUSE for at in it.addresses)
             definition = without_callees(self._system.definition(service.name))
-            refused = (
-                at for it in errors if it.number == errno.ECONNREFUSED for at in it.addresses
-            )
-            # A worker's command may name the server that it calls.
-            is_caller = any(is_same(address, it) for it in refused)
             if any(is_same(address, it) for it in in_use) or (
-                errors and not is_caller and names_address(definition, address)
+                errors and not _was_refused(errors, address) and names_address(definition, address)
             ):
                 return self._why_idle(service)
         # A convention, such as a well-known port, is no proof.
@@ -435,7 +435,7 @@ class Inquiry:
                     CheckedObject("address", f":{address.port}"),
                     f"ps -fp {holder.pid}",
                 )
-                is_new = not service.is_running or not service.listeners
+                is_new = not service.is_running
                 return Cause(
                     True, subject, summary, command, (service.name,), is_new, LOST_LISTENER.id
                 )
@@ -496,3 +496,9 @@ def _stem(name: str) -> str:
 def _unless_old(cause: Cause | None) -> Cause | None:
     """Keep the confirmation of a problem that nothing ties to the failing request only if it is new."""
     return cause if cause is None or cause.is_new else suspected(cause)
+
+
+def _was_refused(errors: Sequence[LoggedError], address: Address) -> bool:
+    """Check whether a service has called an address. Its command may name that address too."""
+    refused = (at for it in errors if it.number == errno.ECONNREFUSED for at in it.addresses)
+    return any(is_same(address, it) for it in refused)

@@ -46,11 +46,13 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     is_routine = test.problem is PathProblem.MISSING and not _NEEDED_FILE.search(path)
     if test.problem in (PathProblem.NOT_ENTERED, PathProblem.NOT_READ):
         is_routine = bool(_BUSY.fullmatch(path)) and not test.was_restricted
+    # A sandbox makes most paths read-only by design.
+    is_routine = is_routine or test.problem is PathProblem.READ_ONLY
     # The finding would rule out the restart that creates the path again.
     is_runtime = test.problem is PathProblem.MISSING and path.startswith(_RUNTIME)
     return Cause(
         *(is_tied and test.is_certain, CheckedObject("path", path), summary, command),
         services=(service,),
-        is_new=is_file_system or (test.age_s < NEW_S and not is_routine),
+        is_new=test.problem is PathProblem.FULL or (test.age_s < NEW_S and not is_routine),
         check="" if is_file_system or is_runtime else UNUSABLE_PATH.id,
     )

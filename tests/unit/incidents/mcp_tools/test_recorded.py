@@ -25,7 +25,7 @@ from tests.unit.incidents.mcp_tools.recorded_shop import (
 )
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
-LIVE_ONLY = {"promql", "kubernetes", "requests", "sessions"}
+LIVE_ONLY = {"promql", "kubernetes", "requests", "sessions", "walk"}
 REQUIRED = {
     "service": {"service": "payments"},
     "change": {"id": ENVIRONMENT.change.id.hex()[:8]},
