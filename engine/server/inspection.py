@@ -174,7 +174,7 @@ def _walk_finding(walk: Walk) -> CheckFinding:
 def _walk_findings(walks: Sequence[Walk], known: Sequence[CheckFinding]) -> list[CheckFinding]:
     """Return a finding for each problem that only a walk has shown, such as one behind a password prompt."""
     reported = {(it.check, it.object) for it in known}
-    failed = (it for it in walks if it.state is Availability.DOWN or (it.cause and it.cause.check))
+    failed = (it for it in walks if it.state is Availability.DOWN or it.cause is not None)
     return [it for it in map(_walk_finding, failed) if (it.check, it.object) not in reported]
 
 

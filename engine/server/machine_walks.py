@@ -1,8 +1,10 @@
 """Chooses the sites and services of this machine to walk, and runs those walks."""
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace
@@ -22,7 +24,7 @@ from engine.topology.proxy.programs import program_named
 from engine.walk.model import FailedVisits, Walk, WalkedService
 from engine.walk.read.system import LocalSystem
 from engine.walk.visits import failed_visits
-from engine.walk.walker import walk_service, walk_site
+from engine.walk.walker import walk_service, walk_site, walk_visits
 
 TIME_LIMIT_S = 30.0
 """No further walk starts after this time."""
@@ -47,45 +49,91 @@ def run_walks(
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
     """
-    system_map, deadline_s = report.system_map or SystemMap(), time.monotonic() + time_limit_s
-    health = {it.name: it for it in report.sites}
+    system_map = report.system_map or SystemMap()
     sites, names = _select(target, system_map, services) if target else _all(report, services)
-    system, explained = LocalSystem(services, TIMEOUT_S, reached), set[object]()
+    machine = _Machine(
+        services, report, settings, requests, LocalSystem(services, TIMEOUT_S, reached)
+    )
+    deadline_s, explained, down_proxies = time.monotonic() + time_limit_s, set[object](), set[str]()
     for site in sites:
-        known = health.get(site.name, SiteHealth(site.name))
-        page, is_late = _page(site, settings, known.detail), time.monotonic() > deadline_s
-        if page is None or is_late:
-            why = (
-                f"the walks took {time_limit_s:g} s"
-                if is_late
-                else known.detail or "it has no probe"
-            )
-            if target or known.state is Availability.DOWN:
-                yield Walk(site.name, Availability.UNKNOWN, f"{site.name} was not walked: {why}")
-            continue
-        system.timeout_s = HANG_TIMEOUT_S if "no response" in known.detail else TIMEOUT_S
-        visits = _visits(page, known, requests, system_map, report.at_ms)
+        late = f"the walks took {time_limit_s:g} s" if time.monotonic() > deadline_s else ""
         with suppress(PermissionError):  # The check of the sites reports that it needs root.
-            walk = walk_site(page, services, system, visits, served := _served(known))
-            if served and walk.state is Availability.DOWN:
-                # The fault may be newer than the probe.
-                system.timeout_s = HANG_TIMEOUT_S
-                again = walk_site(page, services, system, visits)
-                walk = again if again.cause and again.cause.is_confirmed else walk
-            if "no response" in walk.summary and "no response" in known.detail:
-                walk = replace(walk, summary=f"{site.name} is down ({known.detail})")
-            is_problem = walk.state is Availability.DOWN or bool(walk.cause and walk.cause.check)
-            if target or is_problem:
+            walk = machine.site(site, skipped_because=late)
+            is_down = Availability.DOWN in (walk.state, machine.health_of(site).state)
+            if target or walk.cause is not None or (is_down and walk.state is not Availability.UP):
+                down_proxies |= {site.proxy} if is_down else set()
                 explained |= {walk.cause and walk.cause.object, *(it.name for it in walk.steps)}
                 yield walk
-    for name in names:
-        if f"{name} is not running" not in explained and time.monotonic() <= deadline_s:
-            walk = walk_service(name, services, system)
-            found = walk.cause and walk.cause.object
-            is_news = not services[name].is_running or (found and found not in explained)
-            if target or (walk.state is Availability.DOWN and is_news):
+    proxies = dict.fromkeys(it.proxy for it in sites if it.proxy not in down_proxies)
+    others = [partial(machine.shared_log, it) for it in proxies]
+    others += (
+        partial(machine.service, it) for it in names if f"{it} is not running" not in explained
+    )
+    for run in others:
+        if time.monotonic() <= deadline_s and (other := run()) is not None:
+            found = other.cause and other.cause.object
+            if target or (other.state is Availability.DOWN and not (found and found in explained)):
                 explained.add(found)
-                yield walk
+                yield other
+
+
+class _Machine:
+    """Runs single walks with what the checks know about this machine."""
+
+    def __init__(
+        self,
+        services: Mapping[str, WalkedService],
+        report: CheckReport,
+        settings: Sequence[SiteConfig],
+        requests: Sequence[LoggedRequest],
+        system: LocalSystem,
+    ) -> None:
+        self._services, self._settings, self._system = services, settings, system
+        self._sites = report.system_map.sites if report.system_map else ()
+        self._health, self._now_ms = {it.name: it for it in report.sites}, report.at_ms
+        self._logged = defaultdict[tuple[str, str], list[LoggedRequest]](list)
+        for request in requests:
+            self._logged[request.service, _site_of(request, self._sites)].append(request)
+
+    def health_of(self, site: Site) -> SiteHealth:
+        return self._health.get(site.name, SiteHealth(site.name))
+
+    def site(self, site: Site, skipped_because: str) -> Walk:
+        known, system = self.health_of(site), self._system
+        page = _page(site, self._settings, known.detail)
+        if page is None or skipped_because:
+            why = skipped_because or known.detail or "it has no probe"
+            return Walk(site.name, Availability.UNKNOWN, f"{site.name} was not walked: {why}")
+        hangs, served = "no response" in known.detail, _served(known)
+        system.timeout_s = HANG_TIMEOUT_S if hangs or served else TIMEOUT_S
+        visits = self._visits(site.proxy, site.name, [page])
+        if visits is None and (shared := self._visits(site.proxy, "", [page])):
+            visits = shared._replace(is_outage=False)  # They may be another site's.
+        walk = walk_site(page, self._services, system, visits, served)
+        if served and walk.state is Availability.DOWN:
+            # The fault may be newer than the probe.
+            again = walk_site(page, self._services, system, visits)
+            walk = again if again.cause and again.cause.is_confirmed else walk
+        if hangs and "no response" in walk.summary:
+            walk = replace(walk, summary=f"{site.name} is down ({known.detail})")
+        return walk
+
+    def shared_log(self, proxy: str) -> Walk | None:
+        own = [it for it in self._sites if it.proxy == proxy]
+        visits = self._visits(
+            proxy, "", (at for it in own for at in page_targets(it, self._settings))
+        )
+        if visits is None or not visits.is_outage:
+            return None
+        return walk_visits(own, visits, self._services, self._system)
+
+    def service(self, name: str) -> Walk:
+        return walk_service(name, self._services, self._system)
+
+    def _visits(self, proxy: str, site: str, pages: Iterable[PageTarget]) -> FailedVisits | None:
+        served = (it for it in pages if self.health_of(it.site).state is Availability.UP)
+        working = [f"GET {it.path}" for it in served]
+        return failed_visits(self._logged[proxy, site], self._now_ms, working)
 
 
 def _all(
@@ -119,25 +167,14 @@ def _served(health: SiteHealth) -> ProbeResult | None:
     return ProbeResult(detail, is_complete=is_up) if is_up or is_prompt else None
 
 
-def _visits(
-    page: PageTarget,
-    health: SiteHealth,
-    requests: Sequence[LoggedRequest],
-    system_map: SystemMap,
-    now_ms: int,
-) -> FailedVisits | None:
-    site = page.site
-    siblings = [it for it in system_map.sites if it.proxy == site.proxy and it is not site]
-    # A log that does not name the site still shows the backend.
-    backends = set(site.callees) - {name for it in siblings for name in it.callees}
-    own = (
-        it
-        for it in requests
-        if it.service == site.proxy
-        if it.site == site.name
-        or (not it.site and (not siblings or it.upstream_service in backends))
-    )
-    return failed_visits(own, now_ms, [f"GET {page.path}"] * (health.state is Availability.UP))
+def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
+    """Return the site of a request, or "". A log without the site's name may still show the backend."""
+    own = [it for it in sites if it.proxy == request.service]
+    if len(own) > 1:
+        own = [
+            it for it in own if request.sample.upstream and request.upstream_service in it.callees
+        ]
+    return request.site or (own[0].name if len(own) == 1 else "")
 
 
 def _page(site: Site, settings: Sequence[SiteConfig], detail: str) -> PageTarget | None:

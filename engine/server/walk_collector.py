@@ -135,7 +135,8 @@ class WalkCollector(Collector):
 def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:
     lines = tuple(walk_lines(walk))
     if not walk.is_site:
-        return RequestChain("", (walk.target,), lines)
+        behind = (name for it in system_map.sites if it.proxy == walk.target for name in it.callees)
+        return RequestChain("", (walk.target, *behind), lines)
     callees = (name for it in system_map.sites if it.name == walk.target for name in it.callees)
     return RequestChain(walk.target, tuple(callees), lines)
 

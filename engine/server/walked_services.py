@@ -36,6 +36,7 @@ def described(
         name=target.name,
         pids=target.pids,
         is_job=target.is_job,
+        is_store=target.kind != "http",
         unit="" if "user" in table else unit,
         user_unit=unit if "user" in table else "",
         user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
@@ -98,14 +99,13 @@ def walk_inputs(
             requests = collector.requests("", 0, report.at_ms + 60_000)[0]
     found = [_with_findings(_on_map(it, memory), report) for it in services]
     called = {at for it in found for at in it.calls}
-    stores = {it.name for it in memory.system_map.services if it.kind != "http"}
     for index, service in enumerate(found):
         # A script's connection to a data store is too short to be seen.
         sockets = [it for it in service.listeners if it.path] or service.listeners
         needed = (
             it
             for it in service.listeners
-            if (service.name in stores and it in sockets) or any(is_same(it, at) for at in called)
+            if (service.is_store and it in sockets) or any(is_same(it, at) for at in called)
         )
         found[index] = replace(service, called_at=tuple(needed))
     return {it.name: it for it in found}, requests

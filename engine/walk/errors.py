@@ -5,6 +5,7 @@ No error needs to be known. The lines are untrusted, so they only choose what is
 
 import errno
 import re
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple, cast
 
@@ -16,6 +17,7 @@ from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
 MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
+MIN_REPEATS, _SEVERE_WEIGHT = 3, 4
 _ERROR_KEYS = ("err", "error", "exception")
 _TEXT_KEYS = ("stack", "exc_info", "stack_trace", *_ERROR_KEYS, "message", "msg", "event", "log")
 _LAUNCHER = re.compile(r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed")
@@ -129,6 +131,15 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     return list(found.values())
 
 
+def repeated_error(lines: Sequence[str]) -> LoggedError | None:
+    """Return an exception or a severe error that ``lines`` have at least ``MIN_REPEATS`` times."""
+    texts = (it[:MAX_LINE_CHARS] for line in lines for it in _unpacked(line))
+    severe = [it for it in texts if _weight(it) >= _SEVERE_WEIGHT][-MAX_EXAMINED:]
+    errors = [_error_at([it], 0) for it in severe]
+    counts = Counter(it.key for it in errors)
+    return next((it for it in errors if counts[it.key] >= MIN_REPEATS and not it.is_visitors), None)
+
+
 def _unpacked(line: str) -> list[str]:
     """Return the message and the stack trace of a line in JSON, and any other line as it is."""
     if not line.startswith("{") or len(line) > MAX_JSON_CHARS:
@@ -147,7 +158,9 @@ def _unpacked(line: str) -> list[str]:
 def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0])
     details = (it[1] for it in map(_DETAIL.search, lines[index + 1 : index + 2]) if it)
-    line = " ".join((line, *details))
+    # Apache's configuration test gives the reason on the next line.
+    following = lines[index + 1 : index + 2] if re.search(r" of /\S+:$", line) else ()
+    line = " ".join((line, *details, *following))
     before = lines[max(0, index - 6) : index][::-1]
     frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in before)
     paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]

@@ -1,6 +1,7 @@
 """Asks a failing hop why it fails, and tests what its errors mention. No I/O."""
 
 import errno
+import math
 import os
 import posixpath
 import re
@@ -24,6 +25,7 @@ from engine.walk.errors import (
     errors_in,
     names_address,
     quoted,
+    repeated_error,
     without_callees,
 )
 from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
@@ -31,6 +33,7 @@ from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
 from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
+REPEATS_S = 60
 _RELAYED = re.compile(r"in stderr|AH01071")
 
 
@@ -73,6 +76,22 @@ class Inquiry:
             else:
                 self._asked[name] = self._why_not_running(service)
         return self._asked.get(name)
+
+    def repeated_error(self, name: str) -> tuple[Cause, bool] | None:
+        """Return an error that a service keeps logging as a suspect, and whether it shows an outage.
+
+        Many applications send their error page with the status 200.
+        """
+        lines = [it.text for it in self._system.recent_lines(name) if it.age_s <= REPEATS_S]
+        if (error := repeated_error(lines)) is None:
+            return None
+        self.steps.append(Step(f"{name} keeps logging", StepResult.FAILED, quoted(error)))
+        stores = [it.name for it in self._services.values() if it.is_store and not it.is_running]
+        is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
+        if is_unconnected and stores and (cause := self.ask(stores[0])):
+            return replace(cause, is_confirmed=False), True
+        cause = unproven_cause(self._services[name], error, self._system)
+        return (cause, False) if cause is not None else None
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
         """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""
@@ -252,12 +271,12 @@ class Inquiry:
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
             return Cause(True, subject, summary, services=involved)
-        return self._why_nothing_listens(address, subject)
+        return self._why_nothing_listens(caller, address, subject)
 
     def _is_held(self, caller: str, address: Address) -> bool:
         return self._system.holder(caller, address.port) is not None
 
-    def _why_nothing_listens(self, address: Address, subject: CheckedObject) -> Cause:
+    def _why_nothing_listens(self, caller: str, address: Address, subject: CheckedObject) -> Cause:
         summary = f"Nothing listens on {subject.name}."
         if cause := self.ask_owner(address):
             return replace(cause, summary=f"{summary} {cause.summary}")
@@ -281,7 +300,10 @@ class Inquiry:
         idle.sort(key=lambda it: (_stem(it[0]) not in label, abs(it[1].port - address.port)))
         if idle and self._symptom.is_failing:
             listed = ", ".join(f"{name} on {shown(at)}" for name, at in idle[:3])
-            changes = newest_changes(idle[0][0], self._system.changed_files(idle[0][0]))
+            # Either the server has moved, or the caller's setting has.
+            files = {it: self._system.changed_files(it) for it in (idle[0][0], caller)}
+            newest = min(files, key=lambda it: files[it][0].age_s if files[it] else math.inf)
+            changes = newest_changes(newest, files[newest])
             summary += f" Listening without a known caller: {listed}. {changes}".rstrip()
         return Cause(False, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
 
@@ -410,7 +432,7 @@ class Inquiry:
                 if mentioned.path or not self._is_held(name, mentioned):
                     subject = CheckedObject("address", shown(mentioned))
                     if is_absent:
-                        return self._why_nothing_listens(mentioned, subject)
+                        return self._why_nothing_listens(name, mentioned, subject)
                 elif cause := self.ask_owner(mentioned) or self.ask_holder(mentioned):
                     return cause
         return self.test_paths(name, error)
@@ -471,7 +493,6 @@ class Inquiry:
                 continue
             step = f"{name} → {redact_example(path)}"
             if test.problem in expected or (not expected and test.problem is PathProblem.NOT_READ):
-                self.steps.append(Step(step, StepResult.FAILED, str(test.problem)))
                 test = test._replace(
                     path=test.path if test.attributes else redact_example(test.path)
                 )
@@ -480,6 +501,8 @@ class Inquiry:
                 if not (
                     is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
                 ):
+                    detail = f"{test.problem} {test.path}" if test.path != path else test.problem
+                    self.steps.append(Step(step, StepResult.FAILED, str(detail)))
                     # A denied read may come from a sandbox, while the file is rightly read-only.
                     is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write
                     return path_cause(name, test, is_tied=bool(expected) and not is_guess)

@@ -73,6 +73,7 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """The manager's reason why it is not running."""
     was_stopped: bool = False
     is_job: bool = False
+    is_store: bool = False
     listeners: tuple[Address, ...] = ()
     calls: tuple[Address, ...] = ()
     """The addresses that its settings name or that it is connected to. Only these are contacted."""

@@ -68,6 +68,11 @@ def walk_site(
         state = Availability.DOWN if rule.is_confirmed else Availability.UNKNOWN
         summary = f"{site.name} responds on this server, but is closed to visitors"
         return Walk(site.name, state, summary, (step, *inquiry.steps), rule)
+    backends = (it for it in site.callees if it in services and services[it].is_running)
+    if not is_down and (found := next(filter(None, map(inquiry.repeated_error, backends)), None)):
+        state = Availability.DOWN if found[1] else Availability.UNKNOWN
+        summary = f"{site.name} responds ({what}), but its application keeps logging an error"
+        return Walk(site.name, state, summary, tuple(inquiry.steps), found[0])
     if is_down:
         return Walk(site.name, Availability.DOWN, summary, tuple(inquiry.steps), cause)
     if result.is_complete:
@@ -75,6 +80,25 @@ def walk_site(
     else:
         state, summary = Availability.UNKNOWN, f"{site.name} refuses an anonymous request ({what})"
     return Walk(site.name, state, summary, tuple(inquiry.steps), cause)
+
+
+def walk_visits(
+    sites: Sequence[Site],
+    visits: FailedVisits,
+    services: Mapping[str, WalkedService],
+    system: System,
+) -> Walk:
+    """Follow the failed visits in a log that several ``sites`` of one proxy share without their names."""
+    proxy, is_timeout = sites[0].proxy, visits.status in _TIMEOUTS
+    inquiry = Inquiry(
+        services, system, Symptom(True, is_timeout, span_s=visits.age_s + LOG_SLACK_S)
+    )
+    inquiry.steps.append(Step("visitors", StepResult.FAILED, _described(visits)))
+    names = dict.fromkeys(name for it in sites for name in it.callees if name in services)
+    causes = [inquiry.ask(it) for it in names if services[it].is_running]
+    cause = _best([*causes, inquiry.ask(proxy, tests_calls=False)])
+    summary = f"A site of {proxy} fails for visitors ({_described(visits)})"
+    return Walk(proxy, Availability.DOWN, summary, tuple(inquiry.steps), cause, is_site=False)
 
 
 def walk_service(name: str, services: Mapping[str, WalkedService], system: System) -> Walk:

@@ -10,9 +10,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.model import CheckReport
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
-from engine.topology.health import Availability
-from engine.topology.proxy.model import Address
+from engine.server.machine_walks import run_walks
+from engine.topology.health import Availability, SiteHealth
+from engine.topology.model import Route, Site, SystemMap
+from engine.topology.proxy.model import Address, RouteKind
 from engine.walk.errors import decisive_error
 from engine.walk.log_times import dated
 from engine.walk.model import FailedVisits, WalkedService
@@ -158,3 +161,30 @@ def test_no_quotation_mark_in_a_log_line_keeps_it_from_being_withheld(host):
     lines = list(walk_lines(host.walk()))
     assert any("private words" in it for it in lines)
     assert not any("private words" in without_quotes(it) for it in lines)
+
+
+def test_an_error_page_with_the_status_200_is_not_called_up(host):
+    host.error = "DB Error: access denied for user 'mail'"
+    states = [host.walk().state for _ in range(3)]
+    assert states == [Availability.UP, Availability.UP, Availability.UNKNOWN]
+    assert "access denied" in host.walk().cause.summary
+
+
+def test_failures_in_a_shared_log_are_not_given_to_one_of_its_sites(host):
+    address = Address(*host.proxy.server_address)
+    route = Route("/", RouteKind.UPSTREAM, (host.upstream,), ("app",))
+    sites = (
+        Site("a.test", "proxy", (), address, routes=(route,)),
+        Site("b.test", "proxy", (), address),
+    )
+    health = tuple(SiteHealth(it.name, Availability.UP, "HTTP 200") for it in sites)
+    report = CheckReport(at_ms=20_000, system_map=SystemMap(sites=sites), sites=health)
+    services = {
+        "proxy": WalkedService(name="proxy", pids=(host.pid,)),
+        "app": WalkedService(name="app", pids=(host.pid,), log_files=(str(host.log),)),
+    }
+    host.log.write_text("KeyError: 'price'\n")
+    os.utime(host.log, (time.time() + 3_600,) * 2)  # The line stays recent on a slow machine.
+    [walk] = run_walks("", services, report, (), requests(("GET /a", 200), *[("GET /a", 500)] * 3))
+    assert walk.summary.startswith("A site of proxy fails for visitors")
+    assert walk.cause.summary.startswith("app reports “KeyError")
