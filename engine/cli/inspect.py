@@ -115,7 +115,8 @@ def run(args: argparse.Namespace) -> int:
         print(json.dumps(report_data(found.report, names) | added, indent=2))
     else:
         *findings, summary = report_lines(found.report, verbose=args.verbose)
-        services = f"Services: {', '.join(names) or 'none found'}."
+        listed = (f"{it} (stopped)" if it in found.stopped else it for it in names)
+        services = f"Services: {', '.join(listed) or 'none found'}."
         chains = (line for it in found.walks for line in (*walk_lines(it), ""))
         is_asked = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
         changes = (*describe_host_changes(found.changes, now_ms), "") if is_asked else ()

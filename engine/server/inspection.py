@@ -69,6 +69,8 @@ class Inspection(msgspec.Struct, frozen=True):
     walks: tuple[Walk, ...] = ()
     """The chain of tests for each site or service that is down, or for the requested one."""
     changes: RecentHostChanges = RecentHostChanges()
+    stopped: tuple[str, ...] = ()
+    """The services that somebody has stopped."""
 
 
 async def inspect_machine(
@@ -122,7 +124,8 @@ async def inspect_machine(
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
     collectors = (*report.collectors, *_discovery_statuses(results), *unfinished)
     report = replace(report, findings=tuple(findings), collectors=collectors)
-    return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms))
+    stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
+    return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms), stopped)
 
 
 async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[CollectorStatus]]:

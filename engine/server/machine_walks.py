@@ -2,7 +2,7 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from urllib.parse import urlsplit
@@ -65,7 +65,7 @@ def run_walks(
                 explained |= {walk.cause and walk.cause.object, *(it.name for it in walk.steps)}
                 yield walk
     proxies = dict.fromkeys(it.proxy for it in sites if it.proxy not in down_proxies)
-    others = [partial(machine.shared_log, it) for it in proxies]
+    others: list[Callable[[], Walk | None]] = [partial(machine.shared_log, it) for it in proxies]
     others += (
         partial(machine.service, it) for it in names if f"{it} is not running" not in explained
     )

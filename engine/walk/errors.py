@@ -42,6 +42,8 @@ _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
 _NODE_FRAME = re.compile(r"(?:- |\s+at (?:.* \()?(?:file://)?|\s+from )(/[^\s:()]+)")
 _DETAIL = re.compile(r" DETAIL: +(.*)")
+_OWN_FILE = re.compile(r'open\(\) "/etc/(?![^"]*html)[\w./-]*/([\w.-]+)" failed .*, request: "(.*)')
+"""A file of nginx's settings, such as a list of passwords, and the request that needed it."""
 _LOCATED = r"{0}\W*(?::|(?:on |at )?line )\d|line \d+ (?:of|in) \W?{0}"
 _VISITORS_FILE = re.compile(
     r"(?i)(?:open|stat|realpath)\(\) \"|\" is not found|File does not exist"
@@ -173,6 +175,8 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     if _NOT_SERVED.search(lines[index]):
         number = errno.ENOENT
     is_visitors = number == errno.ENOENT and bool(_VISITORS_FILE.search(lines[index]))
+    if (own := _OWN_FILE.search(lines[index])) and own[1] not in own[2]:
+        is_visitors = False
     return LoggedError(line, number, paths, addresses, source, is_visitors)
 
 

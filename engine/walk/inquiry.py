@@ -34,6 +34,7 @@ from engine.walk.suspects import blamed_file, newest_changes, suspected, unprove
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
 REPEATS_S = 60
+_SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 _RELAYED = re.compile(r"in stderr|AH01071")
 
 
@@ -413,10 +414,10 @@ class Inquiry:
             return self._port_holder(service, error)
         if error.is_unresolved:
             return self._test_names(service, error)
-        sockets = (Address(path=it) for it in error.paths if "sock" in it or ".s.PGSQL." in it)
+        sockets = [Address(path=it) for it in error.paths if _SOCKET.search(it)]
         is_absent = error.number in (errno.ECONNREFUSED, errno.ENOENT)
         used = (*service.calls, *(at for it in self._services.values() for at in it.listeners))
-        for mentioned in (*error.addresses, *sockets):
+        for mentioned in (*sockets, *error.addresses):
             # The log only selects among the addresses that the system is known to use.
             address = next((it for it in used if is_same(it, mentioned)), None)
             if address is not None and address not in service.listeners:

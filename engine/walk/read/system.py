@@ -165,7 +165,7 @@ class LocalSystem:
         own, words = self.working_directory(service), self._command(service)
         server = server_of(words[0]) if words else None
         # A server's working directory holds its data, which changes all the time.
-        found = [*directories, *known.directories, *(() if server else (own,))]
+        found = [*directories, *known.directories, *(() if server or known.is_store else (own,))]
         found += changes.directories_named((service, *([server.name] if server else ())))
         found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
         found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
@@ -196,7 +196,9 @@ class LocalSystem:
         if server is None or not server.check or any("$" in it for it in words):
             return ()
         directory = unit.get("WorkingDirectory") or "/"
-        argv = (words[0], *check_arguments(server, words, directory))
+        # systemd shows no quotation marks, so a value with spaces, such as that of -g, is lost.
+        arguments = check_arguments(server, [it for it in words if it != "-g"], directory)
+        argv = (words[0], *arguments)
         settings = (it.partition("=") for it in unit.get("Environment", "").split())
         variables = {name: value for name, _, value in settings}
         for user in self._users(service)[:1]:
