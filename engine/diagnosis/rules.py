@@ -4,9 +4,10 @@ from collections.abc import Callable
 from enum import Enum
 from typing import NamedTuple
 
-from engine.changes.verdicts.blame import SETTINGS_KINDS
+from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
 from engine.checks.sites.catalogue import UNUSABLE_PATH
+from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
 from engine.diagnosis.direct_causes import (
@@ -92,6 +93,7 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
     return (
         finding.check.id in MEMORY_CHECKS
         or finding.check.id == UNUSABLE_PATH.id
+        or (finding.check.id == SATURATION.id and deployment.standing is Standing.BLAMED)
         or finding.check.fault is FaultKind.CRASH
         or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
     )

@@ -180,7 +180,8 @@ def _follow_others(
 ) -> Cause | None:
     """Test what the probed page did not need: the other upstreams, and each backend's dependencies."""
     backends = [it for it in site.callees if it in services]
-    if visits is not None and visits.is_outage:
+    is_outage = visits is not None and visits.is_outage
+    if visits is not None and is_outage:
         inquiry.steps.append(Step("visitors", StepResult.FAILED, _described(visits)))
         path = visits.route.partition(" ")[2]
         routes = (it for it in site.routes if it.upstreams and path.startswith(it.path.rstrip("/")))
@@ -196,7 +197,9 @@ def _follow_others(
         backends = [it for it in backends if services[it].is_running]
     directory = next((it.directory for it in site.routes if it.upstreams and it.directory), "")
     causes = [inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends)]
-    return _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False)
+    # The proxy's own problem may concern any of its sites, and has its own walk.
+    cause = _best(causes)
+    return cause or (inquiry.ask(site.proxy, directory, tests_calls=False) if is_outage else None)
 
 
 def _best(causes: Sequence[Cause | None]) -> Cause | None:

@@ -20,7 +20,7 @@ MAX_OPEN_SOURCES, MAX_KEPT_SOURCES = 1_024, 12
 """The sources that the newest bin counts, and the busiest of them that an older bin keeps."""
 MAX_VARIANTS = 4
 WINDOW_MS, ACTIVE_MS, IMPACT_MS = 30_000, 15_000, 60_000
-MIN_REQUESTS = 60
+MIN_REQUESTS, MIN_HEAVY_REQUESTS = 60, 300
 MIN_LONG_REQUESTS, MIN_CONCURRENCY = 15, 4
 """Fewer requests are a surge too, if this many of them were in progress on average."""
 SURGE_FACTOR = 4
@@ -259,6 +259,10 @@ def _is_harmful(
     parts = ((it.start_ms, _others([it], source)) for it in during)
     failing = (at_ms for at_ms, it in parts if it.bad and it.bad >= needed * it.requests)
     lag_ms = next(failing, during[-1].start_ms) - during[0].start_ms
+    if others.failed > others.waited:
+        # Almost any fault gives quick errors, so only a sudden and heavy surge explains them.
+        is_sudden = bool(before) and lag_ms <= MAX_STALLED_LAG_MS
+        return is_sudden and own.requests >= MIN_HEAVY_REQUESTS and 10 * own.served >= own.requests
     if 10 * own.served >= own.requests:
         return lag_ms <= MAX_LAG_MS
     was_served = _sum(during, source).served >= MIN_SERVED

@@ -18,7 +18,7 @@ SATURATION = Check(
     "of a site's requests (at least 60 in 30 s) or of its request time. Crawlers count. A user agent or "
     "a route that does no harm needs 300 requests. The finding "
     "is critical if, within two minutes of that surge, the share of other requests that fail or "
-    "take 2 s has risen by 30 percentage points.",
+    "take 2 s has risen by 30 percentage points. Quick errors count only within 30 s of a surge to 300 requests.",
     unit="requests in 30 s",
     permission="read access to the access log",
     fault=FaultKind.OVERLOADED,

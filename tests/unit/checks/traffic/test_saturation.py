@@ -158,6 +158,15 @@ def test_a_busy_client_is_not_blamed_for_other_faults(busy_s, visitors, own):
     assert found is None or found.severity is FindingSeverity.INFO
 
 
+@pytest.mark.parametrize(("busy_s", "is_blamed"), [(5, True), (80, False)])
+def test_quick_errors_are_blamed_only_on_a_sudden_surge(busy_s, is_blamed):
+    site = Site()
+    site.run(60)
+    site.run(busy_s, 200, one_client())
+    found = site.run(40, 502, lambda it: (FLOODER, BOT, 502 if it % 3 else 200))
+    assert (found is not None and found.severity is FindingSeverity.CRITICAL) == is_blamed
+
+
 def test_a_few_more_visitors_with_the_same_browser_are_no_surge():
     site = Site()
     site.run(60)
