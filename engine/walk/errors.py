@@ -34,7 +34,7 @@ _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|faile
 _MILD = re.compile(r"(?i)^.{0,60}?\b(?:warn(?:ing)?|notice|info|debug|deprecated)\b")
 _FRAME = re.compile(r"\s+\S|Traceback \(most|#\d+ |During handling of|The above exception")
 _MANAGER = re.compile(
-    r"^(?:Failed to start |\S+\.service: (?:Failed with|Start request|(?:Main|Control) process))"
+    r"^(?:Failed to start |\S+\.service: (?:Failed with|Start request|Can't open PID|(?:Main|Control) process))"
     r'|"(?:GET|HEAD|POST|PUT) \S+ HTTP/[\d.]+" \d{3}'
 )
 _PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
@@ -99,6 +99,11 @@ class LoggedError(NamedTuple):
     def relative_paths(self) -> list[str]:
         """The quoted names that may be files in the service's working directory."""
         return _RELATIVE_PATH.findall(self.line)[:MAX_MENTIONS]
+
+    @property
+    def is_launchers(self) -> bool:
+        """Whether the line only says that another program has failed."""
+        return _LAUNCHER.search(self.line) is not None
 
     @property
     def is_unresolved(self) -> bool:
@@ -221,4 +226,6 @@ def without_callees(definition: str) -> str:
 
 def quoted(error: LoggedError) -> str:
     """Return an error's redacted line in quotation marks, which the line itself never has."""
-    return f"“{re.sub('[“”]', chr(34), redact_example(error.line)[:MAX_QUOTE_CHARS])}”"
+    text, half = re.sub("[“”]", '"', redact_example(error.line)), MAX_QUOTE_CHARS // 2
+    # A wrapped error has its reason at the end.
+    return f"“{text}”" if len(text) <= MAX_QUOTE_CHARS else f"“{text[:half]} … {text[-half:]}”"

@@ -406,7 +406,7 @@ class Inquiry:
         suspect = unproven_cause(service, error, self._system)
         if error is None and suspect is not None:
             return replace(suspect, summary=f"{summary} {suspect.summary}")
-        return cause or suspect or Cause(False, subject, summary, service.log_command, (name,))
+        return suspect or cause or Cause(False, subject, summary, service.log_command, (name,))
 
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
         name = service.name

@@ -18,7 +18,8 @@ MAX_ENTRIES, MAX_CHANGED, RECENT_S, SEARCH_S = 100_000, 8, 86_400, 1.0
 _NOT_SEARCHED = frozenset(
     {".git", "__pycache__", "cache", "log", "logs", "tmp", "temp", "sessions"}
 )
-_WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$")
+_WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$|/var/log/")
+_ROTATED = re.compile(r"[.-]\d+(?:\.\w+)?$")
 _SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?:/\w+)?|s?bin|lib)")
 _PACKAGE_LISTS = Path("/var/lib/dpkg/info")
 
@@ -32,10 +33,10 @@ def name_stems(names: Iterable[str]) -> list[str]:
     return [it for it in dict.fromkeys(stems) if re.fullmatch(r"\w[\w.-]{2,}", it)]
 
 
-def directories_named(names: Iterable[str]) -> Iterator[str]:
-    """Yield the directories in which packages with these names keep their settings and code."""
-    for stem in name_stems(names):
-        yield from (f"{it}/{stem}" for it in ("/etc", "/usr/lib", "/usr/share", "/opt", "/srv"))
+def directories_named(names: Iterable[str], *, with_state: bool) -> Iterator[str]:
+    """Yield where packages with these names keep their settings and code, and optionally their state."""
+    bases = ("/etc", "/usr/lib", "/usr/share", "/opt", "/srv", *["/var/lib"] * with_state)
+    yield from (f"{it}/{stem}" for stem in name_stems(names) for it in bases)
 
 
 def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
@@ -77,11 +78,18 @@ def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_res
                     if entry.name not in _NOT_SEARCHED and entry.path not in seen:
                         seen.add(entry.path)
                         pending.append(entry.path)
-                elif status.st_ctime > since_s and not _WRITTEN.search(entry.name):
+                elif status.st_ctime > since_s and not _is_own_writing(entry.path, status):
                     found[entry.path] = status
             if (own := Path(folder).lstat()).st_ctime > max(since_s, newest_s + 1):
                 found[folder] = own
     return found
+
+
+def _is_own_writing(path: str, status: os.stat_result) -> bool:
+    """Check for a file that services write, unless it was given another owner or mode since."""
+    return bool(_WRITTEN.search(path)) and (
+        status.st_ctime <= status.st_mtime + 2 or _ROTATED.search(path) is not None
+    )
 
 
 def _missing_from(directory: str) -> str:

@@ -235,7 +235,10 @@ class ServiceLogs:
         """Return the output of a service's last start, and the last lines of its files."""
         matches = (f"_SYSTEMD_INVOCATION_ID={invocation}", "+", f"INVOCATION_ID={invocation}")
         entries = _journal(matches) if invocation else []
-        has_error = decisive_error([it.text for it in entries]) is not None
+        error = decisive_error(found := [it.text for it in entries])
+        if error is not None and not error.is_launchers:
+            return found
+        has_error = error is not None
         if not has_error and (service.unit or service.user_unit):
             # In a crash loop, the newest start may not have failed yet.
             own = f"_SYSTEMD_USER_UNIT={service.user_unit}"

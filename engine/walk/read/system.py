@@ -166,7 +166,10 @@ class LocalSystem:
         server = server_of(words[0]) if words else None
         # A server's working directory holds its data, which changes all the time.
         found = [*directories, *known.directories, *(() if server or known.is_store else (own,))]
-        found += changes.directories_named((service, *([server.name] if server else ())))
+        names = (service, *([server.name] if server else ()))
+        # A data store writes its state until the moment that it exits.
+        found += changes.directories_named(names, with_state=not (known.pids or known.is_store))
+        found += (f"/var/log/{it}" for it in changes.name_stems(names))
         found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
         found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
         return changes.changed_files(self._pid(service), found)

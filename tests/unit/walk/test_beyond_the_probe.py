@@ -143,6 +143,7 @@ def test_lines_are_dated_in_any_format_and_time_zone(stamp):
 
 def test_the_servers_own_error_outweighs_that_of_its_launcher():
     lines = [
+        "db.service: Can't open PID file /run/db.pid (yet?) after start: No such file or directory",
         "Error: pg_ctl start exited with status 1:",
         'LOG:  could not bind IPv4 address "127.0.0.1": Address already in use',
         "HINT:  Is another postmaster already running on port 5432?",
