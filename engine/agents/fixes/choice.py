@@ -49,10 +49,15 @@ class FixChoice(NamedTuple):
 def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     """Return the plan for the leading cause, or why there is none."""
     choice = _first_choice(view, stopwatch, now)
-    if choice.plan or choice.wait or (plan := planning.plan(view, LAST_REMEDIES)) is None:
+    if choice.plan or choice.wait:
         return choice
+    open_for_ms = stopwatch.open_for_ms(view.incident, now)
+    if (plan := planning.plan(view, LAST_REMEDIES)) is None:
+        is_pending = open_for_ms < MAX_HOLD_MS and planning.is_pending(view, LAST_REMEDIES)
+        wait = Wait(WaitReason.READINGS, now.unix_ms + MAX_HOLD_MS - open_for_ms)
+        return FixChoice(wait=wait) if is_pending else choice
     # A check of a dependency may still show why the service's pool is full.
-    left_ms = LOCK_WAIT_MS - stopwatch.open_for_ms(view.incident, now)
+    left_ms = LOCK_WAIT_MS - open_for_ms
     wait = Wait(WaitReason.READINGS, now.unix_ms + left_ms)
     return FixChoice(wait=wait) if left_ms > 0 else FixChoice(plan)
 

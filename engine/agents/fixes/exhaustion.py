@@ -25,7 +25,7 @@ from engine.core.types import (
 )
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.logged_causes import find_cause_line
-from engine.symptoms.suppression import is_stopped, restart_block_reason
+from engine.symptoms.suppression import RECOVERY_WAIT_MS, is_stopped, restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
 HEAP = "heap"
@@ -65,6 +65,27 @@ class ExhaustionRemedy(Remedy):
         self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept the restart if this agent sees the same exhaustion, and no cause outside the service."""
+        verdict = self._assess_exhaustion(action, view)
+        is_blocked = restart_block_reason(view.window, action.service, view.now_ms)
+        is_early = verdict is AssessmentVerdict.ACCEPT and is_blocked
+        return AssessmentVerdict.ABSTAIN if is_early else verdict
+
+    def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
+        """Check whether the restart only has to wait for the short pause after the service's start.
+
+        Each agent counts that pause from its own first response, so it ends at different times.
+        """
+        service, window, now_ms = hypothesis.service, view.window, view.now_ms
+        observed, action = window.life(service), _restart_of(service, view)
+        return (
+            observed is not None
+            and action is not None
+            and now_ms - observed.serving_ms < RECOVERY_WAIT_MS
+            and bool(restart_block_reason(window, service, now_ms))
+            and self._assess_exhaustion(action, view) is AssessmentVerdict.ACCEPT
+        )
+
+    def _assess_exhaustion(self, action: Repair, view: IncidentView) -> AssessmentVerdict:
         service, window, now_ms = action.service, view.window, view.now_ms
         spec = window.manifest.spec(service)
         if (
@@ -79,9 +100,7 @@ class ExhaustionRemedy(Remedy):
         # Without a reading of its sockets, a wait for a dependency cannot be ruled out.
         is_known = window.checks.sockets(service, now_ms).listens
         is_due = action == _restart_of(service, view) and is_known
-        if not is_due or restart_block_reason(window, service, now_ms):
-            return AssessmentVerdict.ABSTAIN
-        return AssessmentVerdict.ACCEPT
+        return AssessmentVerdict.ACCEPT if is_due else AssessmentVerdict.ABSTAIN
 
     def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
         """Check whether the exhausted process has ended, or a cause outside it has been found."""

@@ -53,10 +53,10 @@ def _may_plan(view: IncidentView) -> bool:
     return view.machine.law.catalogue.allows(RevertChange) and bool(view.incident.attempt.diagnoses)
 
 
-def is_pending(view: IncidentView) -> bool:
+def is_pending(view: IncidentView, remedies: Sequence[Remedy] = REMEDIES) -> bool:
     """Check whether any remedy expects readings that may justify an action."""
     suspected = _suspected(view)
-    return suspected is not None and any(it.is_pending(suspected, view) for it in REMEDIES)
+    return suspected is not None and any(it.is_pending(suspected, view) for it in remedies)
 
 
 def assess(proposed: RemediationPlan, view: IncidentView) -> PlanJudgement:

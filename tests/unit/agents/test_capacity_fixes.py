@@ -18,8 +18,10 @@ from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
 from engine.consensus.cluster.generic_actions import block_action, is_exhausted_restart
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
+from engine.core.lifecycle import START_OUTAGE_MS
 from engine.core.types import AssessmentVerdict, PlanProposed, RestartService
 from engine.incidents.views.plan_warnings import plan_warning
+from engine.symptoms.suppression import restart_block_reason
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.test_host_fixes import until_planned, view_of
 from tests.unit.agents.test_incident_endings import log
@@ -69,7 +71,10 @@ def test_a_flood_that_cannot_be_blocked_is_escalated_without_a_restart():
 
 
 def one_failing_route() -> Site:
-    site = Site(checks=CHECKS)
+    return fail_one_route(Site(checks=CHECKS))
+
+
+def fail_one_route(site: Site) -> Site:
     site.sockets, site.failing_per_s = (ServiceSockets(service=WEB, listens=True),), 2
     site.find(ROUTE_ERRORS, WEB, object=CheckedObject("route", "GET /report"), value=1_000, limit=9)
     return site
@@ -139,3 +144,28 @@ def test_a_service_that_fails_entirely_still_gets_the_ordinary_restart():
     log(site, HEAP, 30)
     assert isinstance(site.actions[0], RestartService)
     assert not last_plan(site).approval_reasons
+
+
+def after_slow_start() -> Site:
+    """Return a site with one failing route, whose service has only just begun to serve."""
+    site = Site(checks=CHECKS)
+    site.restart(WEB)
+    site.processes[WEB] = replace(site.processes[WEB], started_ms=site.now_ms - START_OUTAGE_MS)
+    site.run(6)
+    return fail_one_route(site)
+
+
+def test_the_restart_is_proposed_once_the_pause_after_a_slow_start_has_ended():
+    site = after_slow_start()
+    assert restart_block_reason(site.windows[0], WEB, site.now_ms)
+    log(site, WORKERS, 40)
+    assert is_exhausted_restart(last_plan(site).actions[0])
+    assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
+
+
+def test_a_pool_that_is_full_for_another_reason_is_escalated_during_that_pause():
+    site = after_slow_start()
+    flood(site, severity=FindingSeverity.INFO)
+    log(site, WORKERS, 12)
+    assert restart_block_reason(site.windows[0], WEB, site.now_ms)
+    assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
