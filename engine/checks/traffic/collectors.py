@@ -3,7 +3,7 @@
 import shlex
 import threading
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 import msgspec
@@ -87,6 +87,8 @@ class TrafficInputs(msgspec.Struct, frozen=True):
     """Further files of each service that may be access logs."""
     slo_ms: int = 0
     """Requests that take longer count as slow. With 0, none does."""
+    fleet_addresses: Callable[[], Collection[str]] = frozenset[str]
+    """Returns the IP addresses of the fleet's hosts, which are never blocked."""
 
 
 class _Log:
@@ -148,6 +150,7 @@ class TrafficCollector(Collector):
         inputs = inputs or TrafficInputs()
         self._settings = settings
         self._log_files = inputs.log_files
+        self._fleet_addresses = inputs.fleet_addresses
         self._slo_ms = slo_ms = inputs.slo_ms
         self._lock = threading.Lock()
         self._logs = {
@@ -599,6 +602,8 @@ class TrafficCollector(Collector):
         )
         if any(it.host == address for it in known):
             return "your services depend on that address"
+        if address in self._fleet_addresses():
+            return "it belongs to a host of your fleet"
         ports = {it.address.port for it in sites if it.proxy == proxy and it.address}
         return find_block(service, ports, address)
 
