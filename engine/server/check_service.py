@@ -18,6 +18,7 @@ from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.server.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView
+from engine.server.fleet_hosts import FleetHosts
 from engine.server.walk_collector import MachineState, WalkCollector
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
@@ -60,7 +61,12 @@ async def run_checks(
         config=settings.checks,
         credentials_dir=paths.credentials,
         synthetic=synthetic_inputs(paths, manifest, settings),
-        traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
+        traffic=TrafficInputs(
+            access_streams,
+            log_files,
+            manifest.objective.latency_ms,
+            FleetHosts(paths, settings).addresses,
+        ),
         connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
     )
     checks_machine = has_machine_checks(settings, paths)
