@@ -5,13 +5,16 @@ from collections.abc import Iterator
 from contextlib import suppress
 from urllib.parse import urlsplit
 
+import msgspec
+
 from engine.checks.mapping.read.settings import NameCache
 from engine.checks.traffic.blocking import parse_address
 from engine.config.loader import EngineSettings
+from engine.consensus.bus.nats import read_credential
 from engine.consensus.bus.remote import read_remote_bus
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.server.nodes.membership import NodeCredentials
+from engine.stream.saved_engines import SavedEngine
 
 
 class FleetHosts:
@@ -36,16 +39,18 @@ def _configured(settings: EngineSettings) -> Iterator[str]:
     yield from settings.health.values()
     yield settings.promise.url if settings.promise else ""
     yield from (it.url for it in settings.prometheus)
-    yield from (it.address for it in (*checks.datastore.values(), *checks.certificate))
+    yield from (it.address for it in checks.datastore.values())
+    yield from (it.address for it in checks.certificate)
     for flow in checks.flow:
         yield from (flow.url, flow.connect_to, *(it.url for it in flow.step))
 
 
 def _nodes(paths: DataPaths) -> Iterator[str]:
-    node = NodeCredentials(paths)
-    with suppress(Malformed):  # The engine's host is no node.
-        yield node.known.url
-    for server in (*read_remote_bus(paths).servers, *node.last_welcome.far.servers):
+    with suppress(OSError, Malformed, msgspec.DecodeError):  # Only a node has these files.
+        engine = msgspec.json.decode(paths.node_membership.read_bytes(), type=SavedEngine)
+        yield engine.url
+        yield from read_credential(paths.bus_credential(engine.person)).url.split(",")
+    for server in read_remote_bus(paths).servers:
         yield from (server.callers, server.servers)
 
 

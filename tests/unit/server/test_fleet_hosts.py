@@ -14,7 +14,7 @@ from engine.config.loader import EngineSettings
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, write_remote_bus
 from engine.core.paths import DataPaths
 from engine.server.fleet_hosts import FleetHosts
-from engine.server.nodes.join_protocol import NodeResponse
+from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
 
 HOST, STRANGER = "203.0.113.5", "203.0.113.77"
@@ -87,11 +87,13 @@ def test_the_engine_never_blocks_a_node_with_a_bus_server(paths):
 
 
 def test_a_node_never_blocks_a_node_with_a_bus_server(paths):
-    (paths.bus / "welcome.json").write_bytes(msgspec.json.encode(NodeResponse(far=BUS)))
+    node = NodeCredentials(paths)
+    node.begin(SavedEngine("wss://198.51.100.1:4400", "node", bytes(32)))
+    own = RemoteBusServer("198.51.100.1:4222", "198.51.100.1:4223", "")
+    node.show_way("node", RemoteBusConfig((own, *BUS.servers)))
     assert blockable(paths, {}) == [STRANGER]
 
 
 def test_a_node_never_blocks_the_engine(paths):
-    engine = SavedEngine(f"wss://{HOST}:4400", "node", bytes(32))
-    paths.node_membership.write_bytes(msgspec.json.encode(engine))
+    NodeCredentials(paths).begin(SavedEngine(f"wss://{HOST}:4400", "node", bytes(32)))
     assert blockable(paths, {}) == [STRANGER]
