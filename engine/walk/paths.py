@@ -5,7 +5,7 @@ import re
 import shlex
 
 from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import UNUSABLE_PATH
+from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH
 from engine.walk.model import NEW_S, Cause, PathProblem, PathTest
 
 _DENIED = (PathProblem.NOT_ENTERED, PathProblem.NOT_READ, PathProblem.NOT_WRITTEN)
@@ -50,9 +50,10 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     is_routine = is_routine or test.problem is PathProblem.READ_ONLY
     # The finding would rule out the restart that creates the path again.
     is_runtime = test.problem is PathProblem.MISSING and path.startswith(_RUNTIME)
+    check = DENIED_PATH if test.problem in _DENIED else MISSING_PATH
     return Cause(
         *(is_tied and test.is_certain, CheckedObject("path", path), summary, command),
         services=(service,),
         is_new=test.problem is PathProblem.FULL or (test.age_s < NEW_S and not is_routine),
-        check="" if is_file_system or is_runtime else UNUSABLE_PATH.id,
+        check="" if is_file_system or is_runtime else check.id,
     )

@@ -8,7 +8,7 @@ from engine.changes.machine.permissions import PathAccess, PathUse, access_diges
 from engine.changes.model import RISKS_FORMAT, Change
 from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.changes.verdicts.blame import Standing
-from engine.checks.sites.catalogue import UNUSABLE_PATH
+from engine.checks.sites.catalogue import DENIED_PATH
 from engine.consensus.cluster.finding_refs import object_name
 from engine.core.types import ChangeInitiator, ChangeObserved, RevertChange, ServiceName
 from engine.diagnosis.scope import initial_services
@@ -118,7 +118,7 @@ def _tested_for(found: _Restorable, window: SlidingWindow, now_ms: int) -> Colle
     return [
         service
         for it in window.checks.critical(now_ms)
-        if it.check.id == UNUSABLE_PATH.id
+        if it.check.id == DENIED_PATH.id
         and ((named := it.recorded.object).kind, named.name, named.node) == wanted
         for service in (it.service, *it.affected)
     ]

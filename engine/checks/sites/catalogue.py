@@ -41,9 +41,20 @@ PORT_UNRESPONSIVE = Check(
     restart_helps=True,
 )
 _WALKED = "Critical if a walk along a failing request has reproduced the failure. It explains an incident, but opens none."
-UNUSABLE_PATH = Check(
-    id="walk.path",
-    title="A service cannot use a file or a directory",
+DENIED_PATH = Check(
+    id="walk.permission",
+    title="A service lacks the permission for a file or a directory",
+    why="The requests that need the path fail, and a restart does not change that.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    cause="permission-denied",
+    opens_incident=False,
+    is_reproduced=True,
+)
+MISSING_PATH = Check(
+    id="walk.missing_path",
+    title="A service needs a file or a directory that does not exist",
     why="The requests that need the path fail, and a restart does not change that.",
     condition=_WALKED,
     unit="",
@@ -74,5 +85,5 @@ LOST_LISTENER = Check(
     restart_helps=True,
     is_reproduced=True,
 )
-WALK_CHECKS = (UNUSABLE_PATH, BLOCKED_CONNECTION, LOST_LISTENER)
+WALK_CHECKS = (DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER)
 CHECKS = (SITE_DOWN, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)

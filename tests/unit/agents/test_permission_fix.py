@@ -29,7 +29,7 @@ from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 
 PATH = "/run/web"
-PATH_TEST = replace(DISK, id="walk.path")
+PATH_TEST = replace(DISK, id="walk.permission")
 
 
 def directory(mode: int) -> PathAccess:

@@ -248,7 +248,7 @@ def test_a_firewall_rule_is_no_effect_and_outranks_the_server_behind_it():
 
 
 def test_a_release_stays_the_cause_of_a_path_that_it_lacks():
-    decision = decide(evidence(finding("walk.path", WEB), deployments=(deployment(),)))
+    decision = decide(evidence(finding("walk.missing_path", WEB), deployments=(deployment(),)))
     assert [it.mechanism for it in decision.causes] == [Mechanism.CHANGE]
 
 

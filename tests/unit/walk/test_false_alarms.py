@@ -73,7 +73,9 @@ def test_a_private_path_that_is_merely_written_to_is_no_new_problem(path):
     assert path_cause("app", test._replace(was_restricted=True), is_tied=True).is_new
 
 
-@pytest.mark.parametrize(("path", "check"), [("/run/app", ""), ("/srv/app/key", "walk.path")])
+@pytest.mark.parametrize(
+    ("path", "check"), [("/run/app", ""), ("/srv/app/key", "walk.missing_path")]
+)
 def test_a_missing_path_that_a_start_creates_does_not_rule_out_a_restart(path, check):
     cause = path_cause("app", PathTest(PathProblem.MISSING, path), is_tied=True)
     assert (cause.is_confirmed, cause.check) == (True, check)

@@ -83,7 +83,7 @@ def test_nothing_is_walked_while_nothing_fails_or_for_a_site_that_never_worked(l
 def test_a_confirmed_cause_is_a_finding_until_the_site_is_back(live):
     live.close_directory()
     [found] = live.run().findings
-    assert (found.check, found.object.name) == ("walk.path", f"{live.host.directory}/run")
+    assert (found.check, found.object.name) == ("walk.permission", f"{live.host.directory}/run")
     assert (found.service, found.affected) == ("proxy", ("app",))
     assert found.next_command == f"{COMMAND} inspect a.test"
     assert (live.run(500).findings, live.requests) == ((found,), 1)
