@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from engine.checks.traffic.clients import MAX_AGENT_CHARS, is_own_probe
+from engine.checks.traffic.clients import MAX_AGENT_CHARS, is_own_probe, is_robot
 from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request
 from engine.checks.traffic.routes import is_asset, is_long_poll, path_of
 
@@ -201,11 +201,13 @@ def _others(bins: Sequence[_Bin], source: Source) -> Tally:
 
 def _dominates(own: Tally, total: Tally) -> bool:
     is_many = own.requests >= MIN_REQUESTS and 2 * own.requests > total.requests
-    return is_many or (
-        min(own.requests, 3 * own.served) >= MIN_LONG_REQUESTS
-        and own.duration_ms >= MIN_CONCURRENCY * WINDOW_MS
-        and 2 * own.duration_ms > total.duration_ms
-    )
+    return is_many or (_holds_workers(own) and 2 * own.duration_ms > total.duration_ms)
+
+
+def _holds_workers(own: Tally) -> bool:
+    """Check whether several requests were in progress at a time, and many of them were served."""
+    is_served = min(own.requests, 3 * own.served) >= MIN_LONG_REQUESTS
+    return is_served and own.duration_ms >= MIN_CONCURRENCY * WINDOW_MS
 
 
 def _onset(source: Source, bins: Sequence[_Bin], usual: float, sampled_until_ms: int) -> int:
@@ -263,7 +265,12 @@ def _is_harmful(
         # Almost any fault gives quick errors, so only a sudden and heavy surge explains them.
         is_sudden = bool(before) and lag_ms <= MAX_STALLED_LAG_MS
         return is_sudden and own.requests >= MIN_HEAVY_REQUESTS and 10 * own.served >= own.requests
+    # Requests that hang for another reason hold workers too, but are not served.
+    is_slow = _holds_workers(own) and 10 * own.served >= 9 * own.requests
+    is_heavy = own.requests >= MIN_HEAVY_REQUESTS or is_slow
+    if not (is_heavy or source[0] == CLIENT or (source[0] == USER_AGENT and is_robot(source[1]))):
+        return False  # Ordinary visitors share browsers and routes, whatever fails.
     if 10 * own.served >= own.requests:
-        return lag_ms <= MAX_LAG_MS
+        return lag_ms <= (MAX_LAG_MS if is_heavy else MAX_STALLED_LAG_MS)
     was_served = _sum(during, source).served >= MIN_SERVED
     return was_served and 2 * own.waited >= own.requests and lag_ms <= MAX_STALLED_LAG_MS

@@ -18,7 +18,8 @@ SATURATION = Check(
     "of a site's requests (at least 60 in 30 s) or of its request time. Crawlers count. A user agent or "
     "a route that does no harm needs 300 requests. The finding "
     "is critical if, within two minutes of that surge, the share of other requests that fail or "
-    "take 2 s has risen by 30 percentage points. Quick errors count only within 30 s of a surge to 300 requests.",
+    "take 2 s has risen by 30 percentage points. Quick errors count only within 30 s of a surge to 300 requests. "
+    "A smaller surge is critical only within 30 s, and only if it is one client's or a crawler's.",
     unit="requests in 30 s",
     permission="read access to the access log",
     fault=FaultKind.OVERLOADED,

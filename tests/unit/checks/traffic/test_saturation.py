@@ -167,6 +167,19 @@ def test_quick_errors_are_blamed_only_on_a_sudden_surge(busy_s, is_blamed):
     assert (found is not None and found.severity is FindingSeverity.CRITICAL) == is_blamed
 
 
+def test_ordinary_visitors_with_one_browser_are_not_the_cause_of_a_hang():
+    site = Site()
+    site.run(60)
+
+    def visitors(status):
+        # Three of a second's twenty requests are for pages. The others are turned away.
+        return lambda it: (f"192.0.2.{it % 90}", "Safari/17", status if it % 20 < 3 else 301)
+
+    site.run(15, 200, visitors(200))
+    found = site.run(15, 499, visitors(499))
+    assert found is None or found.severity is FindingSeverity.INFO
+
+
 def test_a_few_more_visitors_with_the_same_browser_are_no_surge():
     site = Site()
     site.run(60)
