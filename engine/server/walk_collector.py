@@ -83,7 +83,7 @@ class WalkCollector(Collector):
         gap_ms = min(limit_ms, max(REPEAT_MS, (now_ms - self._changed_ms) // 6))
         if symptoms != self._symptoms or self._missed:
             gap_ms = MIN_GAP_MS
-        if not 0 <= now_ms - self._ended_ms < gap_ms:
+        if not (self._result.walked_ms or 0) <= now_ms < self._ended_ms + gap_ms:
             self._changed_ms = self._changed_ms if symptoms == self._symptoms else now_ms
             self._symptoms = symptoms
             report = replace(state.report, sites=sites)

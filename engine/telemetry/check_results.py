@@ -291,14 +291,14 @@ class CheckResults:
         found = (it for findings in self._findings.values() for it in findings.values())
         return can_find and not any(it.service == service and it.is_critical for it in found)
 
-    def emerging(self, check: str, now_ms: int) -> set[str]:
+    def emerging(self, check: str, now_ms: int, min_value: int | None = None) -> set[str]:
         """Return the services for which ``check`` has recently reported findings, but no critical one."""
         found = [
             it
             for at_ms, report in self._reports.values()
             if now_ms - at_ms <= REPORT_STALE_MS
             for it in report.findings
-            if it.check == check
+            if it.check == check and (min_value is None or it.value >= min_value)
         ]
         critical = {it.service for it in found if it.severity is FindingSeverity.CRITICAL}
         return {it.service for it in found} - critical

@@ -283,8 +283,9 @@ class Inquiry:
             return replace(cause, summary=f"{summary} {cause.summary}")
         services = [it for it in self._services.values() if not it.is_job]
         failed = [it.name for it in services if not (it.is_running or it.was_stopped)]
+        failed = [it for it in failed[:MAX_STOPPED] if errors_in(self._system.last_lines(it))]
         if len(failed) == 1 and (cause := self.ask(failed[0])):
-            guess = f"{summary} The only failed service may be its server: {cause.summary}"
+            guess = f"{summary} A service that has failed may be its server: {cause.summary}"
             return replace(cause, is_confirmed=False, summary=guess)
         if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
             summary += f" Not running: {', '.join(stopped)}."

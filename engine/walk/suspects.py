@@ -2,6 +2,7 @@
 
 import posixpath
 import re
+import shlex
 from collections.abc import Sequence
 
 from msgspec.structs import replace
@@ -44,6 +45,28 @@ def unproven_cause(
         changed = [it for it in changed if it.age_s < source.age_s and it.path != source.path]
     summary = " ".join(filter(None, (summary, newest_changes(name, changed))))
     return Cause(False, subject, summary, service.log_command, (name,)) if summary else None
+
+
+def lost_index(proxy: str, directory: str, system: System) -> Cause | None:
+    """Return a site's directory as the suspect, if it has no index file and has just lost a file."""
+    paths = [posixpath.join(directory, it) for it in ("index.html", "index.php")]
+    tests = [system.test_path(proxy, it, writes=False) for it in paths]
+    missing = [it for it in tests if it and it.problem is PathProblem.MISSING and it.age_s < NEW_S]
+    if len(missing) < len(paths):
+        return None
+    if missing[0].path != paths[0]:
+        return None  # The whole directory is missing, as it may always have been.
+    changed = system.changed_files(proxy, [directory])
+    folder = posixpath.dirname(paths[0])
+    own = (it for it in changed if folder in (it.path, posixpath.dirname(it.path)))
+    if (newest := next(own, None)) is None or not newest.is_missing:
+        return None
+    summary = (
+        f"{proxy} finds neither {paths[0]} nor index.php. "
+        f"The last change there is {newest.path} ({newest.attributes})."
+    )
+    command = shlex.join(("ls", "-la", directory))
+    return Cause(False, CheckedObject("path", folder), summary, command, (proxy,))
 
 
 def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | None:

@@ -22,7 +22,7 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
-from engine.walk.suspects import suspected
+from engine.walk.suspects import lost_index, suspected
 
 _GATEWAY_ERRORS, _TIMEOUTS = (502, 503, 504), (0, ABANDONED, 504)
 LOG_SLACK_S = 3.0
@@ -52,10 +52,10 @@ def walk_site(
         symptom = Symptom(is_failing=False)
     inquiry = Inquiry(services, system, symptom)
     inquiry.steps += _resolution(site, system)
-    cause, is_unreachable = _follow(page, response, inquiry, services, system)
+    cause, is_gone = _follow(page, response, inquiry, services, system)
     what = result.detail if page.path == "/" else f"{page.path}: {result.detail}"
     summary = f"{site.name} is down ({what})"
-    is_down = result.is_failure or is_unreachable or bool(cause and cause.is_confirmed)
+    is_down = result.is_failure or is_gone or bool(cause and cause.is_confirmed)
     if not is_down:
         cause = _follow_others(site, visits, inquiry, services) or cause
         is_down = is_outage or bool(cause and cause.is_confirmed)
@@ -137,7 +137,7 @@ def _follow(
     services: Mapping[str, WalkedService],
     system: System,
 ) -> tuple[Cause | None, bool]:
-    """Follow the request from the proxy onward, and return whether it reaches no upstream."""
+    """Follow the request from the proxy onward, and return whether the page is certainly gone."""
     site, route, result = page.site, page.route, response.result
     hop = f"TLS, {site.proxy}" if site.is_tls else site.proxy
     if not result.is_connected:
@@ -160,7 +160,11 @@ def _follow(
         # A site need not have a front page, so only a denied path confirms a fault.
         error = decisive_error(relayed) if result.is_missing else None
         is_denied = error is not None and error.number == errno.EACCES
-        return inquiry.test_paths(site.proxy, error) if error and is_denied else None, False
+        if error is not None and is_denied:
+            return inquiry.test_paths(site.proxy, error), False
+        is_lost = result.status in (403, 404) and bool(directory) and page.path == "/"
+        lost = lost_index(site.proxy, directory, system) if is_lost else None
+        return lost, lost is not None
     # Another process may hold the address of a service that could not start.
     if cause := next(filter(None, map(inquiry.ask_owner, filter(is_local, upstreams))), None):
         return cause if len(upstreams) == 1 else suspected(cause), False

@@ -12,6 +12,7 @@ from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.agents.past_attempts import restarted_services
 from engine.checks.datastores.locks import BLOCKED
 from engine.checks.datastores.sessions import SLOW_QUERIES
+from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
 from engine.consensus.cluster.generic_actions import exhausted_restart, instance_digest
@@ -136,7 +137,7 @@ def is_kept_busy(service: ServiceName, window: SlidingWindow, now_ms: int) -> bo
     """Check for a surge of requests, or for slow or blocked queries, that are not critical yet."""
     checks, manifest = window.checks, window.manifest
     needed = with_dependencies((service,), manifest) - {service}
-    flooded = checks.emerging(SATURATION.id, now_ms)
+    flooded = checks.emerging(SATURATION.id, now_ms, MIN_HEAVY_REQUESTS)
     return not flooded.isdisjoint((service, *manifest.callers_of(service))) or any(
         not needed.isdisjoint(checks.emerging(it.id, now_ms)) for it in (BLOCKED, SLOW_QUERIES)
     )

@@ -2,6 +2,7 @@
 
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.checks.fix_readings import ClientBlock
+from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.cluster.catalogues import BLOCK_CLIENT
 from engine.consensus.cluster.generic_actions import block_action
@@ -50,7 +51,7 @@ class FloodRemedy(Remedy):
             return view.now_ms - cause.finding.onset_ms < 2 * SETTLE_MS
         return (
             hypothesis.kind in _MIMICKED_KINDS
-            and service in window.checks.emerging(SATURATION.id, view.now_ms)
+            and service in window.checks.emerging(SATURATION.id, view.now_ms, MIN_HEAVY_REQUESTS)
             and not window.is_halted(service, view.now_ms)
         )
 

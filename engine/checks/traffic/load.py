@@ -268,7 +268,10 @@ def _is_harmful(
     # Requests that hang for another reason hold workers too, but are not served.
     is_slow = _holds_workers(own) and 10 * own.served >= 9 * own.requests
     is_heavy = own.requests >= MIN_HEAVY_REQUESTS or is_slow
-    if not (is_heavy or source[0] == CLIENT or (source[0] == USER_AGENT and is_robot(source[1]))):
+    agents = own.variants if source[0] == CLIENT else {source[1]} if source[0] == USER_AGENT else ()
+    # The only client may stand for all visitors, as a gateway does.
+    has_peers = any(it[0] == CLIENT and it != source for part in during for it in part.sources)
+    if not (is_heavy or any(map(is_robot, agents)) or (source[0] == CLIENT and has_peers)):
         return False  # Ordinary visitors share browsers and routes, whatever fails.
     if 10 * own.served >= own.requests:
         return lag_ms <= (MAX_LAG_MS if is_heavy else MAX_STALLED_LAG_MS)

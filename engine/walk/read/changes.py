@@ -53,7 +53,7 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
         shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
         if not stat.S_ISDIR(status.st_mode) or status.st_ctime > status.st_mtime + 1:
             changed.append(ChangedFile(shown, attributes_of(status), age_s))
-        elif not changed:
+        elif not any(it.is_missing for it in changed):
             missing = _missing_from(shown) if Path(root).samefile("/") else ""
             what = "deleted" if missing else "a file was deleted or renamed"
             changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))

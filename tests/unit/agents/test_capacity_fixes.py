@@ -38,7 +38,7 @@ def last_plan(site: Site):
 
 def flood(site: Site, **more: object) -> None:
     client = CheckedObject("client", BLOCK.address)
-    site.find(SATURATION, WEB, object=client, affected=(PROXY,), **more)
+    site.find(SATURATION, WEB, object=client, affected=(PROXY,), value=600, **more)
 
 
 def test_a_flooding_client_is_blocked_after_an_approval_that_shows_its_address():

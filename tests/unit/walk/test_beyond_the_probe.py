@@ -189,3 +189,17 @@ def test_failures_in_a_shared_log_are_not_given_to_one_of_its_sites(host):
     [walk] = run_walks("", services, report, (), requests(("GET /a", 200), *[("GET /a", 500)] * 3))
     assert walk.summary.startswith("A site of proxy fails for visitors")
     assert walk.cause.summary.startswith("app reports “KeyError")
+
+
+def test_a_front_page_that_was_just_deleted_is_an_outage(host):
+    host.status, pages = 403, host.directory / "pages"
+    pages.mkdir()
+    (pages / "index.html").touch()
+    (pages / "logo.png").touch()
+    assert host.walk(files=str(pages)).state is Availability.UNKNOWN
+    time.sleep(1.1)  # The deletion must be later than the other files.
+    (pages / "index.html").unlink()
+    walk = host.walk(files=str(pages))
+    assert (walk.state, walk.cause.object.name) == (Availability.DOWN, str(pages))
+    (pages / "upload.png").touch()
+    assert host.walk(files=str(pages)).state is Availability.UNKNOWN
