@@ -66,7 +66,10 @@ _SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
 _OWN_VARIABLE = re.compile(r"(?:HTTP_|APP_|SERVER_)?PORT=|\w*(?:BIND|LISTEN|URLS|CMD_ARGS)\w*=")
 _CALLEE = re.compile(r"[A-Z][A-Z\d_]*=|\S*(?<!tcp)(?<!unix)://(?!0\.0\.0\.0)")
 _ERROR_NUMBERS = (
-    (errno.EADDRINUSE, r"address already in use|EADDRINUSE|connection in use"),
+    (
+        errno.EADDRINUSE,
+        r"address already in use|EADDRINUSE|connection in use|port (?:\d+ )?(?:is )?(?:already )?in use",
+    ),
     (errno.EROFS, r"read-?only file system|EROFS"),
     (errno.ENOSPC, r"no space left|ENOSPC|quota exceeded"),
     (errno.EACCES, r"permission denied|EACCES|not permitted|not (?:readable|writable)"),
@@ -176,7 +179,7 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     source = next((it[1] for it in frames if it), "") or "".join(located[-1:]) or next(after, "")
     number, addresses = _error_number(line), _addresses(line)
     if number == errno.EADDRINUSE and not addresses:
-        addresses = _addresses(" ".join(lines[index + 1 : index + 4]))
+        addresses = _addresses(" ".join(lines[max(0, index - 1) : index + 4]))
     if _NOT_SERVED.search(lines[index]):
         number = errno.ENOENT
     is_visitors = number == errno.ENOENT and bool(_VISITORS_FILE.search(lines[index]))

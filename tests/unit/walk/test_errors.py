@@ -68,3 +68,8 @@ def test_routine_lines_are_no_errors(line):
 )
 def test_a_client_does_not_own_the_address_that_it_calls(definition, listens):
     assert names_address(without_callees(definition), Address("127.0.0.1", 8001)) is listens
+
+
+def test_the_port_that_is_in_use_may_be_on_the_line_before():
+    lines = ["[error] Unable to listen on http://127.0.0.1:1880/", "[error] Error: port in use"]
+    assert [it.port for it in decisive_error(lines).addresses] == [1880]
