@@ -179,7 +179,8 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     source = next((it[1] for it in frames if it), "") or "".join(located[-1:]) or next(after, "")
     number, addresses = _error_number(line), _addresses(line)
     if number == errno.EADDRINUSE and not addresses:
-        addresses = _addresses(" ".join(lines[max(0, index - 1) : index + 4]))
+        nearby = " ".join(lines[max(0, index - 1) : index + 4])
+        addresses = _addresses(nearby.replace("://", " "))
     if _NOT_SERVED.search(lines[index]):
         number = errno.ENOENT
     is_visitors = number == errno.ENOENT and bool(_VISITORS_FILE.search(lines[index]))
