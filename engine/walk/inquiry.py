@@ -34,6 +34,7 @@ from engine.walk.suspects import blamed_file, newest_changes, suspected, unprove
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
 REPEATS_S = 60
+_UNPARSED = re.compile(r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)")
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 _RELAYED = re.compile(r"in stderr|AH01071")
 
@@ -92,7 +93,10 @@ class Inquiry:
         if is_unconnected and stores and (cause := self.ask(stores[0])):
             return replace(cause, is_confirmed=False), True
         cause = unproven_cause(self._services[name], error, self._system)
-        return (cause, False) if cause is not None else None
+        if cause is None:
+            return None
+        # Code that has just changed and cannot be parsed fails for everybody who needs it.
+        return cause, cause.object.kind == "path" and bool(_UNPARSED.search(error.line))
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
         """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""
@@ -180,7 +184,15 @@ class Inquiry:
         return _unless_old(cause)
 
     def _own_listeners(self, service: WalkedService) -> Iterator[Cause | None]:
-        for address in service.called_at[:MAX_LISTENERS]:
+        recent = errors_in([it.text for it in self._system.recent_lines(service.name)])
+        absent = " ".join(
+            it.line for it in recent if it.number == errno.ENOENT and not it.is_visitors
+        )
+        # A server's processes call each other, often by a relative path.
+        named = (
+            it for it in service.listeners if it.path and posixpath.basename(it.path) in absent
+        )
+        for address in tuple(dict.fromkeys((*service.called_at, *named)))[:MAX_LISTENERS]:
             is_broken = self._system.seems_broken(service.name, address)
             # The service may rightly have no access to its own socket.
             if is_broken and self._system.connect(service.name, address) not in (
@@ -196,6 +208,8 @@ class Inquiry:
         is_tested = self._symptom.is_failing and is_local(address) and not address.path
         if (is_tested or self._system.seems_broken(name, address)) and self.connect(name, address):
             return _unless_old(self.why_unreachable(name, address))
+        if is_tested and not self.listening_at(address):
+            return _unless_old(self.ask_owner(address))
         # An asynchronous server waits for no single socket, so each callee is asked.
         callees = (it for it in self.listening_at(address) if it.is_running)
         return _unless_old(next(filter(None, (self.ask(it.name) for it in callees)), None))

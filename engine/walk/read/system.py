@@ -285,7 +285,10 @@ class LocalSystem:
 
     def _pid(self, service: str) -> int:
         known = self._services.get(service)
-        return known.pids[0] if known is not None and known.pids else os.getpid()
+        if known is None or not known.pids:
+            return os.getpid()
+        # In a crash loop, the process may have ended since it was listed.
+        return known.pids[0] if known.is_container or network_of(known.pids[0]) else os.getpid()
 
     def _unit(self, service: str) -> dict[str, str]:
         unit = self._services[service].unit

@@ -94,6 +94,8 @@ def test_a_socket_without_its_file_is_found_only_if_it_is_needed(host):
         return walk_service("db", {"db": service}, LocalSystem({"db": service}, 1))
 
     assert walk(store).cause is None
+    host.log.write_text("auth: Error: connect(app.sock) failed: No such file or directory\n")
+    assert walk(replace(store, log_files=(str(host.log),))).cause.is_confirmed
     cause = walk(replace(store, called_at=store.listeners)).cause
     assert cause.summary == f"db listens on {host.upstream.path}, but that file no longer exists."
 
@@ -203,3 +205,10 @@ def test_a_front_page_that_was_just_deleted_is_an_outage(host):
     assert (walk.state, walk.cause.object.name) == (Availability.DOWN, str(pages))
     (pages / "upload.png").touch()
     assert host.walk(files=str(pages)).state is Availability.UNKNOWN
+
+
+def test_code_that_cannot_be_parsed_is_an_outage_behind_a_working_front_page(host):
+    (script := host.directory / "login.php").touch()
+    host.log.write_text(f"PHP Parse error:  Unclosed '{{' in {script} on line 9\n" * 3)
+    walk = host.walk()
+    assert (walk.state, walk.cause.object.name) == (Availability.DOWN, str(script))
