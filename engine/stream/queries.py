@@ -302,7 +302,7 @@ Query = (
 QUERY_KINDS = (
     *("service", "log", "changes", "change", "history", "incident"),
     *("status", "checks", "log-patterns", "metrics", "traces", "snapshot", "kubernetes", "promql"),
-    *("requests", "sessions"),
+    *("requests", "sessions", "walk"),
 )
 
 

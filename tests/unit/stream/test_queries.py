@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
+from typing import get_args
 
 import msgspec
 import pytest
@@ -13,6 +14,7 @@ from engine.stream.hub import Hub
 from engine.stream.link import ConnectionTarget, StreamSubscription, connected
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import (
+    QUERY_KINDS,
     ChecksQuery,
     Diagnostics,
     HistoryQuery,
@@ -22,6 +24,7 @@ from engine.stream.queries import (
     LogPage,
     LogQuery,
     PromqlQuery,
+    Query,
     QueryFailed,
     RequestsQuery,
     ServiceDetails,
@@ -225,3 +228,7 @@ async def test_a_viewer_gets_stored_data_but_cannot_read_the_monitored_system(sc
                 answered.append(query)
 
     assert answered == (stored if scope is AccessScope.VIEWER else [*stored, *live])
+
+
+def test_the_engine_announces_every_kind_of_query():
+    assert {it.__struct_config__.tag for it in get_args(Query)} == set(QUERY_KINDS)
