@@ -34,7 +34,7 @@ from engine.walk.suspects import blamed_file, newest_changes, suspected, unprove
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
 REPEATS_S = 60
-_UNPARSED = re.compile(r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)")
+_CODE_SYNTAX_ERROR = re.compile(r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)")
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 _RELAYED = re.compile(r"in stderr|AH01071")
 
@@ -96,7 +96,7 @@ class Inquiry:
         if cause is None:
             return None
         # Code that has just changed and cannot be parsed fails for everybody who needs it.
-        return cause, cause.object.kind == "path" and bool(_UNPARSED.search(error.line))
+        return cause, cause.object.kind == "path" and bool(_CODE_SYNTAX_ERROR.search(error.line))
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
         """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""

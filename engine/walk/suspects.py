@@ -13,7 +13,9 @@ from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, Wa
 from engine.walk.paths import path_cause
 
 MAX_NAMED = 2
-_UNPARSED = re.compile(r"(?i)syntax|pars(?:e|ing)|unexpected|invalid|unknown|not allowed here")
+_INVALID_CONTENT = re.compile(
+    r"(?i)syntax|pars(?:e|ing)|unexpected|invalid|unknown|not allowed here"
+)
 _LIBRARIES = re.compile(r".*?/(?:node_modules|nodejs|(?:site|dist)-packages|gems|vendor|php)(?=/)")
 """The directory of a language's packages. An error in one of them may be due to another."""
 _UNREADABLE = (PathProblem.NOT_READ, PathProblem.NOT_ENTERED)
@@ -74,7 +76,7 @@ def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | 
     test = system.test_path(name, error.source, writes=False) if error.source else None
     if test is None or not test.attributes:
         return None
-    is_blamed = test.age_s < NEW_S or _UNPARSED.search(error.line) is not None
+    is_blamed = test.age_s < NEW_S or _INVALID_CONTENT.search(error.line) is not None
     return ChangedFile(test.path, test.attributes, test.age_s) if is_blamed else None
 
 
