@@ -17,7 +17,9 @@ from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
 MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
-MIN_REPEATS, _SEVERE_WEIGHT = 3, 4
+_SEVERE_WEIGHT = 4
+RELAYED = re.compile(r"in stderr|AH01071")
+"""A line in a proxy's log that a FastCGI application wrote to its standard error."""
 _ERROR_KEYS = ("err", "error", "exception")
 _TEXT_KEYS = ("stack", "exc_info", "stack_trace", *_ERROR_KEYS, "message", "msg", "event", "log")
 _LAUNCHER = re.compile(r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed")
@@ -38,6 +40,7 @@ _MANAGER = re.compile(
     r'|"(?:GET|HEAD|POST|PUT) \S+ HTTP/[\d.]+" \d{3}'
 )
 _PROXY_PREFIX = re.compile(r"^[\d/]+ [\d:]+ \[\w+\] \d+#\d+: (?:\*\d+ )?")
+_FASTCGI_MESSAGE = re.compile(r'^FastCGI sent in stderr: "(?:PHP message: )?(.*)" while reading')
 _PYTHON_FRAME = re.compile(r'\s+File "(/[^"]+)", line \d+')
 _NODE_SOURCE = re.compile(r"(?:file://)?(/\S+):\d+$")
 _NODE_FRAME = re.compile(r"(?:- |\s+at (?:.* \()?(?:file://)?|\s+from )(/[^\s:()]+)")
@@ -141,13 +144,13 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     return list(found.values())
 
 
-def repeated_error(lines: Sequence[str]) -> LoggedError | None:
-    """Return an exception or a severe error that ``lines`` have at least ``MIN_REPEATS`` times."""
+def severe_errors(lines: Sequence[str]) -> list[tuple[LoggedError, int]]:
+    """Return the different exceptions and severe errors in ``lines``, and how often each occurs."""
     texts = (it[:MAX_LINE_CHARS] for line in lines for it in _unpacked(line))
     severe = [it for it in texts if _weight(it) >= _SEVERE_WEIGHT][-MAX_EXAMINED:]
-    errors = [_error_at([it], 0) for it in severe]
-    counts = Counter(it.key for it in errors)
-    return next((it for it in errors if counts[it.key] >= MIN_REPEATS and not it.is_visitors), None)
+    errors = [error for it in severe if not (error := _error_at([it], 0)).is_visitors]
+    counts, different = Counter(it.key for it in errors), {it.key: it for it in errors}
+    return [(error, counts[key]) for key, error in different.items()]
 
 
 def _unpacked(line: str) -> list[str]:
@@ -218,7 +221,7 @@ def names_address(text: str, address: Address) -> bool:
     if address.path:
         return address.path.removeprefix("/var") in text
     return bool(
-        re.search(rf"(?i)(?:[\w\]]:|port[ =:]+|-p ?| :{{1,3}}){address.port}\b(?![.:])", text)
+        re.search(rf"(?i)(?:[\w\]]:|port[ =:]+|-p ?| :{{1,3}}){address.port}\b(?![.:]\w)", text)
     )
 
 
@@ -230,6 +233,7 @@ def without_callees(definition: str) -> str:
 
 def quoted(error: LoggedError) -> str:
     """Return an error's redacted line in quotation marks, which the line itself never has."""
-    text, half = re.sub("[“”]", '"', redact_example(error.line)), MAX_QUOTE_CHARS // 2
+    line = found[1] if (found := _FASTCGI_MESSAGE.search(error.line)) else error.line
+    text, half = re.sub("[“”]", '"', redact_example(line)), MAX_QUOTE_CHARS // 2
     # A wrapped error has its reason at the end.
     return f"“{text}”" if len(text) <= MAX_QUOTE_CHARS else f"“{text[:half]} … {text[-half:]}”"

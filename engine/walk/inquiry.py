@@ -14,29 +14,25 @@ from msgspec.structs import replace
 from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import LOST_LISTENER
-from engine.core.net.host_names import is_address
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
 from engine.walk.errors import (
+    RELAYED,
     LoggedError,
     decisive_error,
     errors_in,
     names_address,
     quoted,
-    repeated_error,
     without_callees,
 )
-from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
-from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
+from engine.walk.mentions import MentionTests
+from engine.walk.model import Cause, Step, StepResult, System, WalkedService
+from engine.walk.paths import path_cause
 from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
-REPEATS_S = 60
-_CODE_SYNTAX_ERROR = re.compile(r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)")
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
-_RELAYED = re.compile(r"in stderr|AH01071")
 
 
 class Symptom(NamedTuple):
@@ -64,6 +60,7 @@ class Inquiry:
         self._connections: dict[tuple[str, Address], int | None] = {}
         self._idle: dict[str, Cause | None] = {}
         self.steps: list[Step] = []
+        self.mentions = MentionTests(system, self.steps)
 
     def ask(
         self, name: str, directory: str = "", proxy: str = "", *, tests_calls: bool = True
@@ -78,25 +75,6 @@ class Inquiry:
             else:
                 self._asked[name] = self._why_not_running(service)
         return self._asked.get(name)
-
-    def repeated_error(self, name: str) -> tuple[Cause, bool] | None:
-        """Return an error that a service keeps logging as a suspect, and whether it shows an outage.
-
-        Many applications send their error page with the status 200.
-        """
-        lines = [it.text for it in self._system.recent_lines(name) if it.age_s <= REPEATS_S]
-        if (error := repeated_error(lines)) is None:
-            return None
-        self.steps.append(Step(f"{name} keeps logging", StepResult.FAILED, quoted(error)))
-        stores = [it.name for it in self._services.values() if it.is_store and not it.is_running]
-        is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
-        if is_unconnected and stores and (cause := self.ask(stores[0])):
-            return replace(cause, is_confirmed=False), True
-        cause = unproven_cause(self._services[name], error, self._system)
-        if cause is None:
-            return None
-        # Code that has just changed and cannot be parsed fails for everybody who needs it.
-        return cause, cause.object.kind == "path" and bool(_CODE_SYNTAX_ERROR.search(error.line))
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
         """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""
@@ -143,32 +121,21 @@ class Inquiry:
     def _errors(self, name: str, proxy: str) -> tuple[list[LoggedError], list[LoggedError]]:
         """Return the errors that a service logged during the failure, and its other recent ones."""
         symptom = self._symptom
-        relayed = (it for it in self._system.recent_lines(proxy) if _RELAYED.search(it.text))
+        relayed = (it for it in self._system.recent_lines(proxy) if RELAYED.search(it.text))
         recent = (*self._system.recent_lines(name), *(relayed if proxy else ()))
         lines = [
             *symptom.lines.get(name, ()),
-            *filter(_RELAYED.search, symptom.lines.get(proxy, ())),
+            *filter(RELAYED.search, symptom.lines.get(proxy, ())),
         ]
         during = [it.text for it in recent if it.age_s <= symptom.span_s and symptom.span_s]
         own = [*errors_in(lines), *(it for it in errors_in(during) if not it.is_visitors)]
-        own = [self._located(name, it) for it in own[:MAX_ERRORS]]
+        own = [self.mentions.located(name, it) for it in own[:MAX_ERRORS]]
         seen = {it.key for it in own}
         # The newest errors are the likeliest to belong to the current failure.
         spans = ([it.text for it in recent if it.age_s <= span_s] for span_s in (10, 60, 3_600))
         others = {it.key: it for span in spans for it in errors_in(span) if it.key not in seen}
         is_testable = (it for it in others.values() if it.paths or it.addresses or it.is_unresolved)
         return own, [it for it in is_testable if not it.is_visitors]
-
-    def _located(self, name: str, error: LoggedError) -> LoggedError:
-        """Add the files that an error names relative to the service's working directory, if they exist."""
-        directory = self._system.working_directory(name) if error.relative_paths else ""
-        named = (
-            posixpath.normpath(f"{directory}/{it}") for it in error.relative_paths if directory
-        )
-        tests = ((it, self._system.test_path(name, it, writes=False)) for it in named)
-        found = tuple(it for it, test in tests if test and test.problem is not PathProblem.MISSING)
-        source = error.source or ("" if error.number else "".join(found[:1]))
-        return error._replace(paths=(*error.paths, *found), source=source)
 
     def _test_error(
         self, service: WalkedService, error: LoggedError, verb: str, *, is_first: bool
@@ -208,7 +175,7 @@ class Inquiry:
         is_tested = self._symptom.is_failing and is_local(address) and not address.path
         if (is_tested or self._system.seems_broken(name, address)) and self.connect(name, address):
             return _unless_old(self.why_unreachable(name, address))
-        if is_tested and not self.listening_at(address):
+        if is_tested and not any(it.is_running for it in self.listening_at(address)):
             return _unless_old(self.ask_owner(address))
         # An asynchronous server waits for no single socket, so each callee is asked.
         callees = (it for it in self.listening_at(address) if it.is_running)
@@ -296,7 +263,9 @@ class Inquiry:
         if cause := self.ask_owner(address):
             return replace(cause, summary=f"{summary} {cause.summary}")
         services = [it for it in self._services.values() if not it.is_job]
-        failed = [it.name for it in services if not (it.is_running or it.was_stopped)]
+        failed = [
+            it.name for it in services if not (it.is_running or it.was_stopped or it.is_store)
+        ]
         failed = [it for it in failed[:MAX_STOPPED] if errors_in(self._system.last_lines(it))]
         if len(failed) == 1 and (cause := self.ask(failed[0])):
             guess = f"{summary} A service that has failed may be its server: {cause.summary}"
@@ -396,10 +365,16 @@ class Inquiry:
         """Test the error of a service's configuration test (``invalid``), or those of its last start."""
         name, subject = service.name, CheckedObject("service", service.name)
         errors = [invalid] if invalid else errors_in(self._system.last_lines(name))[:MAX_ERRORS]
-        errors = [self._located(name, it) for it in errors]
+        errors = [self.mentions.located(name, it) for it in errors]
         verb = "fails its configuration test" if invalid else "logged"
-        tested = (self._test_error(service, it, verb, is_first=it is errors[0]) for it in errors)
-        cause = max(filter(None, tested), key=lambda it: it.is_confirmed, default=None)
+        cause = None
+        for tested in (
+            self._test_error(service, it, verb, is_first=it is errors[0]) for it in errors
+        ):
+            if tested is not None and tested.is_confirmed:
+                cause = tested
+                break
+            cause = cause or tested
         error = next(iter(errors), None)
         source = blamed_file(name, error, self._system) if error is not None else None
         if cause is not None and cause.is_confirmed:
@@ -426,9 +401,9 @@ class Inquiry:
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
         name = service.name
         if error.number == errno.EADDRINUSE:
-            return self._port_holder(service, error)
+            return self.mentions.port_holder(service, error)
         if error.is_unresolved:
-            return self._test_names(service, error)
+            return self.mentions.names(service, error)
         sockets = [Address(path=it) for it in error.paths if _SOCKET.search(it)]
         is_absent = error.number in (errno.ECONNREFUSED, errno.ENOENT)
         used = (*service.calls, *(at for it in self._services.values() for at in it.listeners))
@@ -442,7 +417,11 @@ class Inquiry:
                 cause = next(filter(None, callees), None)
                 if cause := cause or self.ask_owner(address) or self.ask_holder(address):
                     return cause
-            elif address is None and not mentioned.path and (rule := self._rule(name, mentioned)):
+            elif (
+                address is None
+                and not mentioned.path
+                and (rule := self.mentions.rule(name, mentioned))
+            ):
                 return rule
             elif address is None and is_local(mentioned):
                 if mentioned.path or not self._is_held(name, mentioned):
@@ -451,81 +430,7 @@ class Inquiry:
                         return self._why_nothing_listens(name, mentioned, subject)
                 elif cause := self.ask_owner(mentioned) or self.ask_holder(mentioned):
                     return cause
-        return self.test_paths(name, error)
-
-    def _rule(self, name: str, mentioned: Address) -> Cause | None:
-        """Evaluate the firewall for an address from a log. Nothing is sent, not even a DNS query."""
-        rule = None
-        if is_local(mentioned) or is_address(mentioned.host):
-            rule = self._system.firewall(name, mentioned)
-        return rule and replace(rule, services=(name,))
-
-    def _port_holder(self, service: WalkedService, error: LoggedError) -> Cause | None:
-        own = {it.pid for it in self._system.processes(service.name)}
-        for address in error.addresses:
-            holder = self._system.holder(service.name, address.port)
-            if holder is not None and holder.pid not in own:
-                summary = (
-                    f"{service.name} cannot listen on port {address.port}, because {holder.name} "
-                    f"(process {holder.pid}) holds it."
-                )
-                subject, command = (
-                    CheckedObject("address", f":{address.port}"),
-                    f"ps -fp {holder.pid}",
-                )
-                is_new = not service.is_running
-                return Cause(
-                    True, subject, summary, command, (service.name,), is_new, LOST_LISTENER.id
-                )
-        return None
-
-    def _test_names(self, service: WalkedService, error: LoggedError) -> Cause | None:
-        """Resolve the host names that both an error and the service's settings have."""
-        hosts = dict.fromkeys(it.host for it in service.calls if not is_local(it))
-        named = [it for it in hosts if it in error.line.lower() and not is_address(it)]
-        for host in named[:2]:
-            found, step = (
-                self._system.resolve(service.name, host),
-                f"{service.name} resolves {host}",
-            )
-            if found:
-                self.steps.append(Step(step, StepResult.PASSED))
-            elif found is not None:
-                self.steps.append(Step(step, StepResult.FAILED, "no address"))
-                summary = f"{service.name} cannot resolve {host}."
-                command = shlex.join(("getent", "ahosts", host))
-                return Cause(True, CheckedObject("host", host), summary, command, (service.name,))
-        return None
-
-    def test_paths(self, name: str, error: LoggedError) -> Cause | None:
-        """Test the paths that an error mentions, as the service's user."""
-        expected = EXPECTED_PROBLEMS.get(error.number, ())
-        suspect = None
-        # The file in which an error arose was readable, and need not be writable.
-        for path in (it for it in error.paths if it != error.source or not error.number):
-            writes = bool(expected) and error.number != errno.ENOENT
-            test = self._system.test_path(name, path, writes=writes)
-            if test is None:
-                continue
-            step = f"{name} → {redact_example(path)}"
-            if test.problem in expected or (not expected and test.problem is PathProblem.NOT_READ):
-                test = test._replace(
-                    path=test.path if test.attributes else redact_example(test.path)
-                )
-                # If not even its first directory exists, the path may be that of a URL.
-                is_absent = test.problem is PathProblem.MISSING and test.path.count("/") == 1
-                if not (
-                    is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
-                ):
-                    detail = f"{test.problem} {test.path}" if test.path != path else test.problem
-                    self.steps.append(Step(step, StepResult.FAILED, str(detail)))
-                    # A denied read may come from a sandbox, while the file is rightly read-only.
-                    is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write
-                    return path_cause(name, test, is_tied=bool(expected) and not is_guess)
-                suspect = suspect or path_cause(name, test, is_tied=False)
-            if test.problem is None and expected:
-                self.steps.append(Step(step, StepResult.PASSED, "accessible"))
-        return suspect
+        return self.mentions.paths(name, error)
 
 
 def _stem(name: str) -> str:

@@ -26,15 +26,21 @@ def suspected(cause: Cause | None) -> Cause | None:
     return cause and replace(cause, is_confirmed=False)
 
 
+def nearby_changes(
+    service: WalkedService, error: LoggedError | None, system: System, directory: str = ""
+) -> Sequence[ChangedFile]:
+    """Return the newest changes among a service's files, and around the files that its error names."""
+    named = (error.source, *error.paths) if error is not None else ()
+    near = [posixpath.dirname(it) for it in named if it]
+    near += (found[0] for it in named if (found := _LIBRARIES.match(it)))
+    return system.changed_files(service.name, list(filter(None, (directory, *near))))
+
+
 def unproven_cause(
     service: WalkedService, error: LoggedError | None, system: System, directory: str = ""
 ) -> Cause | None:
     """Return a recently changed file of a failing service, or else its error, as the suspect."""
-    name = service.name
-    named = (error.source, *error.paths) if error is not None else ()
-    near = [posixpath.dirname(it) for it in named if it]
-    near += (found[0] for it in named if (found := _LIBRARIES.match(it)))
-    changed = system.changed_files(name, list(filter(None, (directory, *near))))
+    name, changed = service.name, nearby_changes(service, error, system, directory)
     for file in changed:
         test = None if file.is_missing else system.test_path(name, file.path, writes=False)
         if test is not None and test.problem in _UNREADABLE and test.age_s < NEW_S:

@@ -12,6 +12,7 @@ from engine.topology.model import Site
 from engine.walk.addresses import WEB_PORTS, is_local
 from engine.walk.errors import decisive_error
 from engine.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
+from engine.walk.logged_failures import logged_failure
 from engine.walk.model import (
     Cause,
     FailedVisits,
@@ -42,44 +43,44 @@ def walk_site(
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     result, site = response.result, page.site
-    is_outage = visits is not None and visits.is_outage
-    if result.is_failure:
-        symptom = Symptom(True, result.status in _TIMEOUTS, response.lines, response.processes)
-    elif visits is not None:
-        is_timeout = visits.has_worked and visits.status in _TIMEOUTS
-        symptom = Symptom(is_outage, is_timeout, span_s=visits.age_s + LOG_SLACK_S)
-    else:
-        symptom = Symptom(is_failing=False)
-    inquiry = Inquiry(services, system, symptom)
+    inquiry = Inquiry(services, system, _symptom(response, visits))
     inquiry.steps += _resolution(site, system)
-    cause, is_gone = _follow(page, response, inquiry, services, system)
     what = result.detail if page.path == "/" else f"{page.path}: {result.detail}"
-    summary = f"{site.name} is down ({what})"
-    is_down = result.is_failure or is_gone or bool(cause and cause.is_confirmed)
-    if not is_down:
-        cause = _follow_others(site, visits, inquiry, services) or cause
-        is_down = is_outage or bool(cause and cause.is_confirmed)
-        summary = f"{site.name} responds ({what}), but a test behind it has failed"
-        if visits is not None and is_outage:
-            summary = f"{site.name} fails for visitors ({_described(visits)})"
+
+    def ended(state: Availability, summary: str, cause: Cause | None) -> Walk:
+        return Walk(site.name, state, f"{site.name} {summary}", tuple(inquiry.steps), cause)
+
+    cause, is_gone = _follow(page, response, inquiry, services, system)
+    if result.is_failure or is_gone or (cause and cause.is_confirmed):
+        return ended(Availability.DOWN, f"is down ({what})", cause)
+    cause = _follow_others(site, visits, inquiry, services) or cause
+    if visits is not None and visits.is_outage:
+        return ended(Availability.DOWN, f"fails for visitors ({_described(visits)})", cause)
+    if cause and cause.is_confirmed:
+        return ended(
+            Availability.DOWN, f"responds ({what}), but a test behind it has failed", cause
+        )
     is_public = site.address is not None and site.address.port in WEB_PORTS
-    if is_public and not is_down and (rule := system.inbound_firewall(site)):
-        step = Step("visitors → firewall", StepResult.FAILED, rule.object.name)
+    if is_public and (rule := system.inbound_firewall(site)):
+        inquiry.steps.insert(0, Step("visitors → firewall", StepResult.FAILED, rule.object.name))
         state = Availability.DOWN if rule.is_confirmed else Availability.UNKNOWN
-        summary = f"{site.name} responds on this server, but is closed to visitors"
-        return Walk(site.name, state, summary, (step, *inquiry.steps), rule)
-    backends = (it for it in site.callees if it in services and services[it].is_running)
-    if not is_down and (found := next(filter(None, map(inquiry.repeated_error, backends)), None)):
-        state = Availability.DOWN if found[1] else Availability.UNKNOWN
-        summary = f"{site.name} responds ({what}), but its application keeps logging an error"
-        return Walk(site.name, state, summary, tuple(inquiry.steps), found[0])
-    if is_down:
-        return Walk(site.name, Availability.DOWN, summary, tuple(inquiry.steps), cause)
+        return ended(state, "responds on this server, but is closed to visitors", rule)
+    if found := logged_failure(site, services, system, inquiry, has_failed_visit=bool(visits)):
+        state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
+        return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete:
-        state, summary = Availability.UP, f"{site.name} is up ({what})"
-    else:
-        state, summary = Availability.UNKNOWN, f"{site.name} refuses an anonymous request ({what})"
-    return Walk(site.name, state, summary, tuple(inquiry.steps), cause)
+        return ended(Availability.UP, f"is up ({what})", cause)
+    return ended(Availability.UNKNOWN, f"refuses an anonymous request ({what})", cause)
+
+
+def _symptom(response: Response, visits: FailedVisits | None) -> Symptom:
+    if response.result.is_failure:
+        is_timeout = response.result.status in _TIMEOUTS
+        return Symptom(True, is_timeout, response.lines, response.processes)
+    if visits is None:
+        return Symptom(is_failing=False)
+    is_timeout = visits.has_worked and visits.status in _TIMEOUTS
+    return Symptom(visits.is_outage, is_timeout, span_s=visits.age_s + LOG_SLACK_S)
 
 
 def walk_visits(
@@ -161,7 +162,7 @@ def _follow(
         error = decisive_error(relayed) if result.is_missing else None
         is_denied = error is not None and error.number == errno.EACCES
         if error is not None and is_denied:
-            return inquiry.test_paths(site.proxy, error), False
+            return inquiry.mentions.paths(site.proxy, error), False
         is_lost = result.status in (403, 404) and bool(directory) and page.path == "/"
         lost = lost_index(site.proxy, directory, system) if is_lost else None
         return lost, lost is not None

@@ -231,6 +231,14 @@ class ServiceLogs:
                     found += dated(self._lines(path), now_s - at.st_mtime, RECENT_S)
         return self._recent.get(name, [])
 
+    def _start_error(self, service: WalkedService) -> str:
+        """Return why Docker could not start a container. The container's output is then an older one."""
+        names = service.containers[:1] if self._has_docker and not service.pids else ()
+        shown = (
+            tool_output("docker", "inspect", "--format={{.State.Error}}", "--", it) for it in names
+        )
+        return "".join(shown).strip()
+
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
         """Return the output of a service's last start, and the last lines of its files."""
         matches = (f"_SYSTEMD_INVOCATION_ID={invocation}", "+", f"INVOCATION_ID={invocation}")
@@ -245,6 +253,8 @@ class ServiceLogs:
             earlier = _journal([f"--unit={service.unit}" if service.unit else own])[-100:]
             since_s = entries[0].at_s - CRASH_LOOP_S if entries else 0
             entries = [it for it in earlier if it.at_s >= since_s]
+        if refusal := self._start_error(service):
+            return [refusal]
         entries = entries or self._container_output(service)[-50:]
         found = [it.text for it in entries]
         # A file may still hold the errors of earlier starts, which ended before this one began.

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import socket
 import subprocess
 import sys
 import time
@@ -17,7 +18,9 @@ from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind
 from engine.walk.errors import decisive_error
+from engine.walk.inquiry import Inquiry, Symptom
 from engine.walk.log_times import dated
+from engine.walk.logged_failures import logged_failure
 from engine.walk.model import FailedVisits, WalkedService
 from engine.walk.printing import walk_lines, without_quotes
 from engine.walk.read.changes import changed_files
@@ -212,3 +215,54 @@ def test_code_that_cannot_be_parsed_is_an_outage_behind_a_working_front_page(hos
     host.log.write_text(f"PHP Parse error:  Unclosed '{{' in {script} on line 9\n" * 3)
     walk = host.walk()
     assert (walk.state, walk.cause.object.name) == (Availability.DOWN, str(script))
+
+
+def test_one_failed_visit_shows_code_that_cannot_be_loaded_until_a_file_changes(host):
+    (script := host.directory / "page.php").touch()
+    host.log.write_text(f'PHP Fatal error:  Class "Cart" not found in {script} on line 9\n')
+    visit = FailedVisits(1, "GET /cart", 500, 5, has_worked=False)
+    assert host.walk().state is Availability.UP
+    assert host.walk(visits=visit).state is Availability.DOWN
+    time.sleep(1.2)  # The repair must be later than the error.
+    (host.directory / "Cart.php").touch()
+    services = {"app": WalkedService(name="app", pids=(host.pid,), log_files=(str(host.log),))}
+    assert logged(services, "a.test") is None
+
+
+def logged(services, name, directory=""):
+    route = Route("/", RouteKind.UPSTREAM, (), ("app",), directory)
+    site, system = Site(name, "proxy", (name,), routes=(route,)), LocalSystem(services, 60)
+    inquiry = Inquiry(services, system, Symptom(is_failing=False))
+    return logged_failure(site, services, system, inquiry, has_failed_visit=True)
+
+
+def test_an_error_of_a_shared_php_pool_belongs_to_one_site(host):
+    shop, blog = (str(host.directory / it) for it in ("shop", "blog"))
+    Path(shop).mkdir()
+    Path(shop, "index.php").touch()
+    error = f"PHP Parse error:  Unclosed '(' in {shop}/index.php on line 2"
+    host.log.write_text(
+        f'[error] FastCGI sent in stderr: "PHP message: {error}" while reading upstream, '
+        'client: 192.0.2.9, server: shop.test, request: "GET /cart HTTP/1.1"\n'
+    )
+    services = {
+        "proxy": WalkedService(name="proxy", pids=(host.pid,), log_files=(str(host.log),)),
+        "app": WalkedService(name="app", pids=(host.pid,), directories=(shop, blog)),
+    }
+    assert logged(services, "shop.test", shop).is_outage
+    assert logged(services, "blog.test", blog) is None
+    assert logged(services, "staging.test", shop) is None
+
+
+def test_a_stopped_database_whose_port_is_taken_is_asked(host):
+    with socket.create_server(("127.0.0.1", 0)) as squatter:
+        address = Address(*squatter.getsockname())
+        host.log.write_text(f"listen tcp4 {address}: bind: address already in use\n")
+        services = {
+            "app": WalkedService(name="app", pids=(host.pid,), calls=(address,)),
+            "db": WalkedService(
+                name="db", is_running=False, listeners=(address,), log_files=(str(host.log),)
+            ),
+        }
+        cause = Inquiry(services, LocalSystem(services, 60), Symptom(is_failing=True)).ask("app")
+    assert (cause.is_confirmed, cause.object.name) == (True, f":{address.port}")

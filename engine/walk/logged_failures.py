@@ -1,0 +1,103 @@
+"""Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
+
+import errno
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from engine.topology.model import Site
+from engine.walk.errors import RELAYED, LoggedError, quoted, severe_errors
+from engine.walk.inquiry import Inquiry
+from engine.walk.model import NEW_S, Cause, LogLine, Step, StepResult, System, WalkedService
+from engine.walk.suspects import nearby_changes, suspected, unproven_cause
+
+RECENT_S, MIN_REPEATS, TIMESTAMP_SLACK_S = 60, 3, 1
+_UNLOADABLE_CODE = re.compile(
+    r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)|(?:Import|ModuleNotFound|Load)Error"
+    r"|(?:Class|Interface|Trait) \S+ not found|Failed opening required|Cannot find (?:module|package)"
+    r"|Call to undefined function|Template(?:NotFound|DoesNotExist)"
+)
+_SERVER_NAME = re.compile(r", server: ([^\s,]+), request: ")
+
+
+class LoggedFailure(NamedTuple):
+    """An error of an application, with its suspected cause."""
+
+    cause: Cause
+    is_outage: bool
+    """Whether the error must fail every request that gets as far."""
+
+
+def logged_failure(
+    site: Site,
+    services: Mapping[str, WalkedService],
+    system: System,
+    inquiry: Inquiry,
+    *,
+    has_failed_visit: bool,
+) -> LoggedFailure | None:
+    """Return an error that a backend keeps logging, or one that shows broken code after a failed visit.
+
+    Many applications send their error page with the status 200.
+    """
+    for service in (services[it] for it in site.callees if it in services):
+        lines = _recent_lines(site, service, system) if service.is_running else []
+        errors = [it for it in _errors(lines) if not _is_of_other_site(site, service, it[0])]
+        for error, count in sorted(errors, key=lambda it: not _UNLOADABLE_CODE.search(it[0].line)):
+            is_repeated = count >= MIN_REPEATS
+            is_broken = (is_repeated or has_failed_visit) and _is_broken(
+                service, error, lines, system
+            )
+            if is_repeated or is_broken:
+                verb = "keeps logging" if is_repeated else "logs"
+                step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+                inquiry.steps.append(step)
+                if store := _stopped_store(error, services, inquiry):
+                    return LoggedFailure(store, is_outage=True)
+                cause = unproven_cause(service, error, system)
+                return cause and LoggedFailure(cause, is_broken)
+    return None
+
+
+def _errors(lines: Iterable[LogLine], span_s: float = RECENT_S) -> list[tuple[LoggedError, int]]:
+    return severe_errors([it.text for it in lines if it.age_s <= span_s])
+
+
+def _recent_lines(site: Site, service: WalkedService, system: System) -> Sequence[LogLine]:
+    """Return a backend's own lines or, if they have no error, those that the proxy relayed for this site."""
+    own = system.recent_lines(service.name)
+    if _errors(own) or not service.directories:
+        return own
+    relayed = (it for it in system.recent_lines(site.proxy) if RELAYED.search(it.text))
+    named = ((it, _SERVER_NAME.search(it.text)) for it in relayed)
+    return [it for it, server in named if server is None or server[1] in site.host_names]
+
+
+def _is_of_other_site(site: Site, service: WalkedService, error: LoggedError) -> bool:
+    """Check whether an error arose in the scripts of another site that the same service runs."""
+    own = {it.directory for it in site.routes}
+    inside = {it for it in service.directories if f"{it.rstrip('/')}/" in error.line}
+    return bool(inside) and not inside & own
+
+
+def _is_broken(
+    service: WalkedService, error: LoggedError, lines: Sequence[LogLine], system: System
+) -> bool:
+    """Check for code that cannot be loaded since a file has changed. It fails for everybody who needs it."""
+    if not _UNLOADABLE_CODE.search(error.line):
+        return False
+    changed_s = min((it.age_s for it in nearby_changes(service, error, system)), default=NEW_S)
+    # A change after the error may have repaired it, as during a deployment.
+    since = _errors(lines, min(RECENT_S, changed_s + TIMESTAMP_SLACK_S))
+    return changed_s < NEW_S and any(it.key == error.key for it, _ in since)
+
+
+def _stopped_store(
+    error: LoggedError, services: Mapping[str, WalkedService], inquiry: Inquiry
+) -> Cause | None:
+    """Suspect a data store that is not running, if a connection has failed and no address is logged."""
+    stores = [it.name for it in services.values() if it.is_store and not it.is_running]
+    is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
+    if not stores or not is_unconnected or _UNLOADABLE_CODE.search(error.line):
+        return None
+    return suspected(inquiry.ask(stores[0]))

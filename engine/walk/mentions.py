@@ -1,0 +1,111 @@
+"""Tests the paths, host names and ports that an error mentions, without connecting to anything. No I/O."""
+
+import errno
+import posixpath
+import shlex
+
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject
+from engine.checks.sites.catalogue import LOST_LISTENER
+from engine.core.net.host_names import is_address
+from engine.telemetry.log_redaction import redact_example
+from engine.topology.proxy.model import Address
+from engine.walk.addresses import is_local
+from engine.walk.errors import LoggedError
+from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
+from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
+
+
+class MentionTests:
+    """The tests of one walk that ask no other service."""
+
+    def __init__(self, system: System, steps: list[Step]) -> None:
+        """Prepare tests that append their results to ``steps``."""
+        self._system, self._steps = system, steps
+
+    def located(self, name: str, error: LoggedError) -> LoggedError:
+        """Add the files that an error names relative to the service's working directory, if they exist."""
+        directory = self._system.working_directory(name) if error.relative_paths else ""
+        named = (
+            posixpath.normpath(f"{directory}/{it}") for it in error.relative_paths if directory
+        )
+        tests = ((it, self._system.test_path(name, it, writes=False)) for it in named)
+        found = tuple(it for it, test in tests if test and test.problem is not PathProblem.MISSING)
+        source = error.source or ("" if error.number else "".join(found[:1]))
+        return error._replace(paths=(*error.paths, *found), source=source)
+
+    def rule(self, name: str, mentioned: Address) -> Cause | None:
+        """Evaluate the firewall for an address from a log. Nothing is sent, not even a DNS query."""
+        rule = None
+        if is_local(mentioned) or is_address(mentioned.host):
+            rule = self._system.firewall(name, mentioned)
+        return rule and replace(rule, services=(name,))
+
+    def port_holder(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        """Name the process that holds the port on which a service cannot listen."""
+        own = {it.pid for it in self._system.processes(service.name)}
+        for address in error.addresses:
+            holder = self._system.holder(service.name, address.port)
+            if holder is not None and holder.pid not in own:
+                summary = (
+                    f"{service.name} cannot listen on port {address.port}, because {holder.name} "
+                    f"(process {holder.pid}) holds it."
+                )
+                subject, command = (
+                    CheckedObject("address", f":{address.port}"),
+                    f"ps -fp {holder.pid}",
+                )
+                is_new = not service.is_running
+                return Cause(
+                    True, subject, summary, command, (service.name,), is_new, LOST_LISTENER.id
+                )
+        return None
+
+    def names(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        """Resolve the host names that both an error and the service's settings have."""
+        hosts = dict.fromkeys(it.host for it in service.calls if not is_local(it))
+        named = [it for it in hosts if it in error.line.lower() and not is_address(it)]
+        for host in named[:2]:
+            found, step = (
+                self._system.resolve(service.name, host),
+                f"{service.name} resolves {host}",
+            )
+            if found:
+                self._steps.append(Step(step, StepResult.PASSED))
+            elif found is not None:
+                self._steps.append(Step(step, StepResult.FAILED, "no address"))
+                summary = f"{service.name} cannot resolve {host}."
+                command = shlex.join(("getent", "ahosts", host))
+                return Cause(True, CheckedObject("host", host), summary, command, (service.name,))
+        return None
+
+    def paths(self, name: str, error: LoggedError) -> Cause | None:
+        """Test the paths that an error mentions, as the service's user."""
+        expected = EXPECTED_PROBLEMS.get(error.number, ())
+        suspect = None
+        # The file in which an error arose was readable, and need not be writable.
+        for path in (it for it in error.paths if it != error.source or not error.number):
+            writes = bool(expected) and error.number != errno.ENOENT
+            test = self._system.test_path(name, path, writes=writes)
+            if test is None:
+                continue
+            step = f"{name} → {redact_example(path)}"
+            if test.problem in expected or (not expected and test.problem is PathProblem.NOT_READ):
+                test = test._replace(
+                    path=test.path if test.attributes else redact_example(test.path)
+                )
+                # If not even its first directory exists, the path may be that of a URL.
+                is_absent = test.problem is PathProblem.MISSING and test.path.count("/") == 1
+                if not (
+                    is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
+                ):
+                    detail = f"{test.problem} {test.path}" if test.path != path else test.problem
+                    self._steps.append(Step(step, StepResult.FAILED, str(detail)))
+                    # A denied read may come from a sandbox, while the file is rightly read-only.
+                    is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write
+                    return path_cause(name, test, is_tied=bool(expected) and not is_guess)
+                suspect = suspect or path_cause(name, test, is_tied=False)
+            if test.problem is None and expected:
+                self._steps.append(Step(step, StepResult.PASSED, "accessible"))
+        return suspect
