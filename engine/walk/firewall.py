@@ -49,7 +49,9 @@ _OPTION_FIELDS = {
     "--dst-type": "daddr type",
     "--src-type": "saddr type",
 }
+_PRIORITIES = {"raw": -300, "nat": -100, "filter": 0}
 _TCP_FLAGS = {"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128}
+_ICMP_VERSIONS = {"icmp": "ipv4", "icmpv6": "ipv6"}
 _SYN = _TCP_FLAGS["syn"]
 
 
@@ -58,8 +60,8 @@ class BlockingRule(NamedTuple):
     """The rule as the tool prints it, with its chain, or "the policy DROP of chain INPUT"."""
     list_command: str
     """A read-only command that shows the rule."""
-    delete_command: str
-    """The shell command that removes only this rule. It is empty for a policy."""
+    handle: int = 0
+    """The number of an nftables rule in that listing, or 0."""
 
 
 class Packet(NamedTuple):
@@ -80,6 +82,8 @@ class _Action(Enum):
     CONTINUE = auto()
     PASS = auto()
     """The packet may be accepted or, in a NAT chain, may get another destination."""
+    ALTER = auto()
+    """The packet may be rewritten or exempted from connection tracking, which later chains see."""
     BLOCK = auto()
     RETURN = auto()
     JUMP = auto()
@@ -116,7 +120,8 @@ def find_blocking_rule(tables: Iterable[Table], packet: Packet) -> BlockingRule 
     """Return the rule that certainly blocks a packet, or None.
 
     The result is also None if a NAT rule may redirect the packet, as for a port that Docker
-    publishes, because the filter chains then see another destination.
+    publishes, because the filter chains then see another destination. The same holds for a rule
+    that may alter the packet.
     """
     families = ("inet", "ip" if packet.version == 4 else "ip6")
     chains = [(t, it) for t in tables if t.family in families for it in t.chains.values()]
@@ -130,14 +135,16 @@ def find_blocking_rule(tables: Iterable[Table], packet: Packet) -> BlockingRule 
                 outcome = _Traversal(table, seen).run(chain)
                 yield chain.drop_policy if outcome is _Action.RETURN else outcome
 
-    if _Action.PASS in outcomes("prerouting" if packet.is_inbound else "output", is_nat=True):
+    translated = outcomes("prerouting" if packet.is_inbound else "output", is_nat=True)
+    if any(it in (_Action.PASS, _Action.ALTER) for it in translated):
         return None
     hooks = [] if packet.is_inbound else ["output"]
     if packet.is_inbound or packet.interface == "lo":
-        hooks.append("input")
+        hooks += ("prerouting", "input")
     # An accept verdict ends only its own base chain. Every other base chain can still block.
     found = (it for hook in hooks for it in outcomes(hook, is_nat=False))
-    return next((it for it in found if isinstance(it, BlockingRule)), None)
+    first = next((it for it in found if it is _Action.ALTER or isinstance(it, BlockingRule)), None)
+    return first if isinstance(first, BlockingRule) else None
 
 
 class _Traversal:
@@ -147,7 +154,7 @@ class _Traversal:
         self._table, self._packet, self._rules_left = table, packet, MAX_RULES
 
     def run(self, chain: Chain | None, depth: int = 0) -> BlockingRule | _Action:
-        """Return the blocking rule, PASS, or RETURN if the calling chain has to decide."""
+        """Return the blocking rule, PASS, ALTER, or RETURN if the calling chain has to decide."""
         if chain is None or depth > MAX_JUMP_DEPTH:
             return _Action.PASS
         may_have_returned = False
@@ -159,7 +166,7 @@ class _Traversal:
             if matched is False:
                 continue
             outcome = self._apply(rule, depth)
-            if outcome is _Action.PASS:
+            if outcome in (_Action.PASS, _Action.ALTER):
                 return outcome
             if matched and outcome is not _Action.CONTINUE:
                 return _Action.RETURN if may_have_returned else outcome
@@ -216,6 +223,8 @@ def _has_value(packet: Packet, name: str, value: str) -> bool | None:
             return value in ("tcp", "6", "all")
         case "nfproto":
             return value == f"ipv{packet.version}"
+        case "protocol":
+            return value == ("ip" if packet.version == 4 else "ip6")
         case "state":
             return value.lower() == "new"
         case "daddr type" | "saddr type":
@@ -244,7 +253,7 @@ def _has_address(address: Address | None, value: str, *, is_public: bool) -> boo
 
 
 def parse_iptables(dump: str, program: str = "iptables") -> list[Table]:
-    """Parse the filter and NAT tables in the output of ``iptables-save`` or ``ip6tables-save``.
+    """Parse the raw, NAT and filter tables in the output of ``iptables-save`` or ``ip6tables-save``.
 
     ``program`` is the command that manages these rules, such as ``ip6tables-legacy``.
 
@@ -254,24 +263,27 @@ def parse_iptables(dump: str, program: str = "iptables") -> list[Table]:
     if dump.count("\n-A ") > MAX_RULES:
         raise ValueError(f"The rule set has more than {MAX_RULES} rules")
     tables: list[Table] = []
-    for name, body in re.findall(r"(?ms)^\*(filter|nat)\n(.*?)^COMMIT$", dump):
+    for name, body in re.findall(r"(?ms)^\*(raw|nat|filter)\n(.*?)^COMMIT$", dump):
         table = Table("ip6" if program.startswith("ip6") else "ip", name)
+        show = shlex.join([program, *(() if name == "filter" else ("-t", name)), "-S"])
         for chain, policy in re.findall(r"(?m)^:(\S+) (\S+)", body):
             text = f"the policy DROP of chain {chain}"
-            report = BlockingRule(text, shlex.join([program, "-S", chain]), "")
+            report = BlockingRule(text, f"{show} {shlex.quote(chain)}")
             hook = "" if policy == "-" else chain.lower()
             table.chains[chain] = Chain(
-                hook, name == "nat", drop_policy=report if policy == "DROP" else None
+                hook, name == "nat", _PRIORITIES[name], report if policy == "DROP" else None
             )
         for line, chain in re.findall(r"(?m)^(-A (\S+).*)$", body):
-            rule = _iptables_rule(line.rstrip(), table, program)
+            rule = _iptables_rule(
+                BlockingRule(line.rstrip(), f"{show} {shlex.quote(chain)}"), table
+            )
             table.chains.setdefault(chain, Chain()).rules.append(rule)
         tables.append(table)
     return tables
 
 
-def _iptables_rule(line: str, table: Table, program: str) -> _Rule:
-    words = [bare or re.sub(r"\\(.)", r"\1", quoted) for quoted, bare in _WORD.findall(line)]
+def _iptables_rule(report: BlockingRule, table: Table) -> _Rule:
+    words = [bare or re.sub(r"\\(.)", r"\1", it) for it, bare in _WORD.findall(report.text)]
     matches: list[_Match] = []
     module, target, is_goto = "tcp", "", False
     for option, values, is_negated in _options(words[2:]):
@@ -290,10 +302,11 @@ def _iptables_rule(line: str, table: Table, program: str) -> _Rule:
         action = _Action.RETURN
     elif target in ("DROP", "REJECT"):
         action = _Action.BLOCK
+    elif target in ("CT", "NOTRACK"):
+        action = _Action.ALTER
     else:
         action = _Action.CONTINUE if target in _PASSIVE_TARGETS else _Action.PASS
-    show, delete = shlex.join([program, "-S", words[1]]), shlex.join([program, "-D", *words[1:]])
-    return _Rule(matches, action, target, BlockingRule(line, show, delete))
+    return _Rule(matches, action, target, report)
 
 
 def _options(words: Sequence[str]) -> list[tuple[str, list[str], bool]]:
@@ -347,8 +360,11 @@ def _nft_tables(items: Sequence[Any], known: Collection[Table]) -> list[Table]:
     tables = {
         (it["family"], it["name"]): Table(it["family"], it["name"]) for it in objects("table")
     }
+    # nft 1.0.6 prints arbitrary text for a table's only flag, so an unknown one may be "dormant".
     dormant = {
-        (it["family"], it["name"]) for it in objects("table") if "dormant" in it.get("flags", ())
+        (it["family"], it["name"])
+        for it in objects("table")
+        if it.get("flags", []) not in ([], "owner", ["owner"], ["owner", "persist"])
     }
     skipped = {(it.family, it.name, chain) for it in known for chain in it.chains}
     sets: dict[tuple[str, str], dict[str, Any]] = {key: {} for key in tables}
@@ -357,7 +373,7 @@ def _nft_tables(items: Sequence[Any], known: Collection[Table]) -> list[Table]:
     for it in objects("chain"):
         path = (it["family"], it["table"], it["name"])
         text = f"the policy drop of chain {' '.join(path)}"
-        policy = BlockingRule(text, shlex.join(["nft", "-a", "list", "chain", *path]), "")
+        policy = BlockingRule(text, shlex.join(["nft", "-a", "list", "chain", *path]))
         tables[path[:2]].chains[it["name"]] = Chain(
             "" if path in skipped or path[:2] in dormant else it.get("hook", ""),
             it.get("type") == "nat",
@@ -365,11 +381,11 @@ def _nft_tables(items: Sequence[Any], known: Collection[Table]) -> list[Table]:
             policy if it.get("policy") == "drop" else None,
         )
     for it in objects("rule"):
-        path, handle = (it["family"], it["table"], it["chain"]), str(it["handle"])
+        path, handle = (it["family"], it["table"], it["chain"]), int(it["handle"])
         report = BlockingRule(
             f"the rule with handle {handle} in chain {' '.join(path)}",
             shlex.join(["nft", "-a", "list", "chain", *path]),
-            shlex.join(["nft", "delete", "rule", *path, "handle", handle]),
+            handle,
         )
         chain = tables[path[:2]].chains[it["chain"]]
         chain.rules += _nft_rules(it["expr"], sets[path[:2]], report, is_nat=chain.is_nat)
@@ -394,7 +410,12 @@ def _nft_rules(
             kind == "xt" and body and body.get("type") == "match"
         ):
             matches.append(_unknown)
+        elif kind == "mangle" and "payload" not in body["key"]:
+            continue  # A match on a mark is unknown anyway.
         elif kind not in _PASSIVE_STATEMENTS:
+            # nft omits the match on the IP version that the type of a rejection implies.
+            if kind == "reject" and (version := _ICMP_VERSIONS.get((body or {}).get("type", ""))):
+                matches.append(partial(_match, "nfproto", [version], False))
             yield _Rule(tuple(matches), *_nft_verdict(statement, is_nat), report)
 
 
@@ -406,6 +427,8 @@ def _nft_verdict(statement: Any, is_nat: bool) -> tuple[_Action, str]:  # noqa: 
         return _Action.RETURN, ""
     if kind in ("drop", "reject"):
         return _Action.BLOCK, ""
+    if kind in ("notrack", "mangle"):
+        return _Action.ALTER, ""
     return _Action.CONTINUE if kind == "continue" else _Action.PASS, ""
 
 
@@ -418,6 +441,8 @@ def _nft_matches(left: object, operator: str, right: object, sets: dict[str, Any
                 partial(_match, "nfproto", ["ipv4" if protocol == "ip" else "ipv6"], False)
             )
             name = "l4proto" if name in ("protocol", "nexthdr") else name
+        case {"payload": {"protocol": "tcp", "field": "flags"}} if operator == "in":
+            return [_nft_flags(right, "!=", 0)]
         case {"payload": {"protocol": "tcp" | "th", "field": str(name)}}:
             pass
         case {"payload": {"protocol": "udp" | "udplite" | "icmp" | "icmpv6" | "sctp" | "igmp"}}:
@@ -436,9 +461,9 @@ def _nft_matches(left: object, operator: str, right: object, sets: dict[str, Any
     if operator in ("<", "<=", ">", ">=") and isinstance(right, int):
         limit = right + (operator in ("<=", ">"))
         values, is_negated = [f"{limit}-{1 << 32}"], operator.startswith("<")
-    elif operator in ("==", "!=", "in"):
+    elif operator in ("==", "!=", "in", "!"):
         try:
-            values, is_negated = list(_nft_values(right, sets)), operator == "!="
+            values, is_negated = list(_nft_values(right, sets)), operator.startswith("!")
         except ValueError:
             return [*implied, _unknown]
     else:

@@ -57,8 +57,7 @@ def blocking_rule(
     if (rule := find_blocking_rule(tables, packet)) is None:
         return None
     prefix = f"nsenter -n -t {pid} " if pid else ""
-    delete = rule.delete_command and prefix + rule.delete_command
-    return BlockingRule(_printed_text(pid, rule), prefix + rule.list_command, delete)
+    return BlockingRule(_printed_text(pid, rule), prefix + rule.list_command)
 
 
 def _is_own_namespace(pid: int) -> bool:
@@ -119,8 +118,10 @@ def _route_field(route: str, name: str) -> str | None:
 
 def _printed_text(pid: int, rule: BlockingRule) -> str:
     """Return a rule's text. For nftables this takes a listing, because the JSON has no text."""
-    if rule.delete_command.startswith("nft "):
-        listing, handle = shlex.split(rule.list_command), rule.delete_command.split()[-1]
-        if found := re.search(rf"(?m)^\t\t(.*) # handle {handle}$", _output(pid, *listing)):
-            return f"{found[1]} (chain {' '.join(listing[-3:])})"
+    if rule.handle:
+        program, *arguments = shlex.split(rule.list_command)
+        # The text identifies a finding, so it must not have the counters' values.
+        listing = _output(pid, program, "--stateless", *arguments)
+        if found := re.search(rf"(?m)^\t\t(.*) # handle {rule.handle}$", listing):
+            return f"{found[1]} (chain {' '.join(arguments[-3:])})"
     return rule.text

@@ -128,8 +128,19 @@ def test_nftables_statements_are_evaluated(statement, is_blocked):
         {"rule": {**table, "chain": "c", "handle": 4, "expr": [statement, {"drop": None}]}},
     ]
     found = find_blocking_rule(parse_nftables(json.dumps({"nftables": items})), LOCAL)
-    expected = "nft delete rule inet t c handle 4" if is_blocked else None
-    assert (found and found.delete_command) == expected
+    assert (found and found.handle) == (4 if is_blocked else None)
+
+
+def test_a_table_whose_flag_nft_has_garbled_may_be_dormant():
+    chain = {"name": "c", "type": "filter", "hook": "input", "prio": 0, "policy": "drop"}
+
+    def verdict(flags):
+        table = {"table": {"family": "inet", "name": "t", "handle": 1, "flags": flags}}
+        items = [table, {"chain": {"family": "inet", "table": "t", **chain}}]
+        return find_blocking_rule(parse_nftables(json.dumps({"nftables": items})), LOCAL)
+
+    assert verdict("inet") is None
+    assert verdict(["owner", "persist"]).text == "the policy drop of chain inet t c"
 
 
 SERVER = """
@@ -174,9 +185,10 @@ def check_verdict(namespace, expected):
     assert (found and found.text) == expected
     assert connects(namespace) == (found is None)
     if found:
-        assert found.delete_command.startswith(f"nsenter -n -t {namespace.pid} ")
-        subprocess.run(found.delete_command, shell=True, check=True)
-        assert connects(namespace)
+        assert found.list_command.startswith(f"nsenter -n -t {namespace.pid} ")
+        listing = subprocess.check_output(found.list_command, shell=True, text=True)
+        assert found.text.split()[-1].rstrip(")") in listing
+        assert blocking_rule(namespace.pid, "127.0.0.1", 5432, uid=0) == found
 
 
 @pytest.mark.parametrize("program", ["iptables-nft", "iptables-legacy"])
@@ -187,10 +199,72 @@ def test_the_verdict_agrees_with_real_iptables(namespace, program, rules, index)
     check_verdict(namespace, None if index is None else f"-A {rules[index]}")
 
 
-def test_the_verdict_agrees_with_real_nftables(namespace):
-    rules = """add table inet t
-add chain inet t c { type filter hook input priority 0; }
-add rule inet t c tcp dport { 80, 5432 } drop
+@pytest.mark.parametrize("program", ["iptables-nft", "iptables-legacy"])
+@pytest.mark.parametrize(
+    ("target", "expected"), [("CT --notrack", None), ("DROP", "-A OUTPUT -j DROP")]
+)
+def test_the_raw_table_comes_first(namespace, program, target, expected):
+    rules = f"""*filter
+-A OUTPUT -m conntrack --ctstate UNTRACKED -j ACCEPT
+-A OUTPUT -j DROP
+COMMIT
+*raw
+-A OUTPUT -j {target}
+COMMIT
 """
-    load(namespace, ["nft", "-f", "-"], rules)
-    check_verdict(namespace, "tcp dport { 80, 5432 } drop (chain inet t c)")
+    load(namespace, [f"{program}-restore"], rules)
+    check_verdict(namespace, expected)
+
+
+def chain(rules, hook="input", name="c", priority=0):
+    return f"chain {name} {{ type filter hook {hook} priority {priority}; {rules}; }}\n"
+
+
+@pytest.mark.parametrize(
+    ("rule", "hook", "is_blocked"),
+    [
+        ("tcp dport { 80, 5432 } drop", "input", True),
+        ("tcp dport 5432 counter drop", "input", True),
+        ("tcp dport 5432 drop", "prerouting", True),
+        ("ip daddr 127.0.0.1 drop", "output", True),
+        ("tcp flags syn drop", "input", True),
+        ("tcp flags fin,rst drop", "input", False),
+        ("ct state ! established,related drop", "input", True),
+        ("meta protocol ip drop", "input", True),
+        ("meta protocol ip6 drop", "input", False),
+        ("meta mark set 0x00000001 drop", "input", True),
+        ("tcp dport 5432 reject with icmp host-unreachable", "input", True),
+        ("tcp dport 5432 reject with icmpv6 no-route", "input", False),
+    ],
+)
+def test_the_verdict_agrees_with_a_real_nftables_rule(namespace, rule, hook, is_blocked):
+    load(namespace, ["nft", "-f", "-"], f"table inet t {{\n{chain(rule, hook)}}}")
+    check_verdict(namespace, f"{rule} (chain inet t c)" if is_blocked else None)
+
+
+DEFAULT_DROP = "policy drop; ct state established,related accept; ct state invalid drop; "
+PORTS = "set ports { type inet_service; flags interval; elements = { 22, 5000-6000 }; }\n"
+REJECT = "reject with icmpx admin-prohibited"
+ZONES = chain(
+    f"ct state {{ established, related }} accept; ct status dnat accept; jump zones; {REJECT}"
+)
+ZONES += "chain zones { goto public; }\n"
+
+
+@pytest.mark.parametrize(
+    ("table", "expected"),
+    [
+        (PORTS + chain(DEFAULT_DROP + "tcp dport @ports ct state new accept"), None),
+        (
+            PORTS + chain(DEFAULT_DROP + "udp dport @ports accept"),
+            "the policy drop of chain inet t c",
+        ),
+        (ZONES + "chain public { tcp dport 5432 ct state { new, untracked } accept; }\n", None),
+        (ZONES + "chain public { tcp dport 22 accept; }\n", f"{REJECT} (chain inet t c)"),
+        ("flags dormant\n" + chain("drop"), None),
+        (chain("notrack", "output", "r", -300) + chain("ct state untracked accept; drop"), None),
+    ],
+)
+def test_the_verdict_agrees_with_a_real_nftables_table(namespace, table, expected):
+    load(namespace, ["nft", "-f", "-"], f"table inet t {{\n{table}}}")
+    check_verdict(namespace, expected)
