@@ -88,10 +88,12 @@ def test_a_crawler_that_makes_visitors_give_up_is_named_and_can_be_blocked():
     [
         (lambda it: (f"203.0.113.{it % 200}", BOT, 200), "user-agent", BOT),
         (lambda it: ("104.16.0.9", BOT, 200), "user-agent", BOT),
+        (lambda it: ("23.235.32.9", BOT, 200), "user-agent", BOT),
+        (lambda it: ("2600:2d00:1:1::9", BOT, 200), "user-agent", BOT),
         (lambda it: (f"203.0.113.{it % 200}", f"App/{it}", 200), "route", "GET /search"),
         (lambda it: (FLOODER, f"App/{it}", 200), "client", FLOODER),
     ],
-    ids=["many addresses", "a CDN", "many agents", "perhaps a proxy"],
+    ids=["many addresses", "Cloudflare", "Fastly", "Google", "many agents", "perhaps a proxy"],
 )
 def test_any_other_flood_is_named_but_not_blocked(flood, kind, name):
     found = flooded(flood)
