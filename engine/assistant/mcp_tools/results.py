@@ -1,12 +1,14 @@
-"""The last step of every tool: removes secrets and log lines, limits the size and adds the id. No I/O."""
+"""The last step of every tool: removes private data, limits the size and adds the id. No I/O."""
 
 import re
 from collections.abc import Sequence
 from typing import Any
 
+from engine.checks.traffic.saturation import RULE_PREFIX
 from engine.incidents.postmortem.escaping import plain
 from engine.llm.toolbox import ToolResult
 from engine.stream.queries import Diagnostics
+from engine.telemetry.log_redaction import ADDRESS
 from engine.telemetry.redaction import redact
 
 MAX_CHARACTERS = 12_000
@@ -21,6 +23,11 @@ MISSING = "Missing data:"
 WITHHELD = "“<log lines are switched off>”"
 _OWN_QUOTE = re.compile(r"(?:the alert|undo|approve or reject|[Nn]ote:) “[^“”]*”")
 """A quotation that is known not to be a log line."""
+_FLOODING_CLIENT = re.compile(
+    r"(\b(?:[Tt]he client|Everybody at|drop TCP from) )(?=\w*[.:]\S)[\da-f.:]++(?!\w| holds)"
+)
+"""The address in a flood's finding or block. A client that holds database connections stays."""
+_FLOOD_RULE = re.compile(rf"({RULE_PREFIX}the address in [^:]*: ).*")
 
 
 def without_log_lines(line: str) -> str:
@@ -80,6 +87,8 @@ def with_id_field(schema: dict[str, Any]) -> dict[str, Any]:
 def _clean(line: str, *, log_lines: bool, max_chars: int = MAX_LINE_CHARS) -> str:
     # Redaction comes before the cut, because it would not recognize half of a secret.
     text = plain(redact(line if log_lines else without_log_lines(line)))
+    text = _FLOODING_CLIENT.sub(rf"\1{ADDRESS}", text)
+    text = _FLOOD_RULE.sub(r"\1<withheld>", text)
     return f"{text[:max_chars]}…" if len(text) > max_chars else text
 
 
