@@ -15,6 +15,7 @@ from engine.checks.sites.read.probes import TIMEOUT_S
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import PageTarget, page_targets
 from engine.checks.traffic.request_samples import LoggedRequest
+from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
 from engine.topology.health import Availability, SiteHealth
@@ -117,7 +118,11 @@ class _Machine:
         visits = self._visits(site.proxy, site.name, [page])
         if visits is None and (shared := self._visits(site.proxy, "", [page])):
             visits = shared._replace(is_outage=False)  # They may be another site's.
-        walk = walk_site(page, self._services, system, visits, served)
+        logged = (it.sample for name in (site.name, "") for it in self._logged[site.proxy, name])
+        has_worked = known.state is Availability.DOWN or any(
+            it.status < 400 and without_site(it.route) == f"GET {page.path}" for it in logged
+        )
+        walk = walk_site(page, self._services, system, visits, served, has_worked=has_worked)
         if served and walk.state is Availability.DOWN:
             # The fault may be newer than the probe.
             again = walk_site(page, self._services, system, visits)

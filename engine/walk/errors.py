@@ -66,6 +66,8 @@ _HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?<!-)(?:[a-z][\w-]*+\
 _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
 _BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
 _SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
+_CALL = re.compile(r"(?i)connect(?:ed|ing)\b|(?<!http)(?<!https)(?<!tcp)://")
+_OTHER_PORT = re.compile(r"(?i)in use\b.*\b(?:trying (?:another|port|\d)|instead)")
 _OWN_VARIABLE = re.compile(r"(?:HTTP_|APP_|SERVER_)?PORT=|\w*(?:BIND|LISTEN|URLS|CMD_ARGS)\w*=")
 _CALLEE = re.compile(r"[A-Z][A-Z\d_]*=|\S*(?<!tcp)(?<!unix)://(?!0\.0\.0\.0)")
 _ERROR_NUMBERS = (
@@ -182,7 +184,7 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     source = next((it[1] for it in frames if it), "") or "".join(located[-1:]) or next(after, "")
     number, addresses = _error_number(line), _addresses(line)
     if number == errno.EADDRINUSE and not addresses:
-        nearby = " ".join(lines[max(0, index - 1) : index + 4])
+        nearby = " ".join(it for it in lines[max(0, index - 1) : index + 4] if not _CALL.search(it))
         addresses = _addresses(nearby.replace("://", " "))
     if _NOT_SERVED.search(lines[index]):
         number = errno.ENOENT
@@ -194,6 +196,8 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
 
 def _weight(line: str) -> int:
     if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
+        return 0
+    if _OTHER_PORT.search(line):
         return 0
     if _LAUNCHER.search(line):
         return 1

@@ -32,6 +32,7 @@ from engine.walk.paths import path_cause
 from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
+RESTARTING_S = 5
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 
 
@@ -258,6 +259,10 @@ class Inquiry:
     def _is_held(self, caller: str, address: Address) -> bool:
         return self._system.holder(caller, address.port) is not None
 
+    def _is_restarting(self, service: WalkedService) -> bool:
+        is_idle = service.is_running and not service.listeners
+        return is_idle and self._system.uptime_s(service.name) < RESTARTING_S
+
     def _why_nothing_listens(self, caller: str, address: Address, subject: CheckedObject) -> Cause:
         summary = f"Nothing listens on {subject.name}."
         if cause := self.ask_owner(address):
@@ -267,6 +272,12 @@ class Inquiry:
             it.name for it in services if not (it.is_running or it.was_stopped or it.is_store)
         ]
         failed = [it for it in failed[:MAX_STOPPED] if errors_in(self._system.last_lines(it))]
+        # A manager reports a service in a crash loop as running.
+        starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
+        looping = [it for it in starting if errors_in(self._system.last_lines(it.name))]
+        if len(looping) == 1 and (cause := self._why_idle(looping[0])):
+            guess = f"{summary} A service that has just started may be its server: {cause.summary}"
+            return replace(cause, is_confirmed=False, summary=guess)
         if len(failed) == 1 and (cause := self.ask(failed[0])):
             guess = f"{summary} A service that has failed may be its server: {cause.summary}"
             return replace(cause, is_confirmed=False, summary=guess)

@@ -17,6 +17,9 @@ _UNLOADABLE_CODE = re.compile(
     r"|(?:Class|Interface|Trait) \S+ not found|Failed opening required|Cannot find (?:module|package)"
     r"|Call to undefined function|Template(?:NotFound|DoesNotExist)"
 )
+_QUOTED = re.compile(r"""["']|[a-z]Error: """)
+"""What follows may be a visitor's text, which another error repeats."""
+_CONNECTION = re.compile(r"(?i)connect|sock|sql|\bdb\b|database")
 _SERVER_NAME = re.compile(r", server: ([^\s,]+), request: ")
 
 
@@ -43,7 +46,7 @@ def logged_failure(
     for service in (services[it] for it in site.callees if it in services):
         lines = _recent_lines(site, service, system) if service.is_running else []
         errors = [it for it in _errors(lines) if not _is_of_other_site(site, service, it[0])]
-        for error, count in sorted(errors, key=lambda it: not _UNLOADABLE_CODE.search(it[0].line)):
+        for error, count in sorted(errors, key=lambda it: not _is_unloadable(it[0])):
             is_repeated = count >= MIN_REPEATS
             is_broken = (is_repeated or has_failed_visit) and _is_broken(
                 service, error, lines, system
@@ -80,11 +83,17 @@ def _is_of_other_site(site: Site, service: WalkedService, error: LoggedError) ->
     return bool(inside) and not inside & own
 
 
+def _is_unloadable(error: LoggedError) -> bool:
+    _, _, relayed = error.line.partition("PHP message: ")
+    found = _UNLOADABLE_CODE.search(line := relayed or error.line)
+    return found is not None and not _QUOTED.search(line[: found.start()])
+
+
 def _is_broken(
     service: WalkedService, error: LoggedError, lines: Sequence[LogLine], system: System
 ) -> bool:
     """Check for code that cannot be loaded since a file has changed. It fails for everybody who needs it."""
-    if not _UNLOADABLE_CODE.search(error.line):
+    if not _is_unloadable(error):
         return False
     changed_s = min((it.age_s for it in nearby_changes(service, error, system)), default=NEW_S)
     # A change after the error may have repaired it, as during a deployment.
@@ -98,6 +107,6 @@ def _stopped_store(
     """Suspect a data store that is not running, if a connection has failed and no address is logged."""
     stores = [it.name for it in services.values() if it.is_store and not it.is_running]
     is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
-    if not stores or not is_unconnected or _UNLOADABLE_CODE.search(error.line):
+    if not stores or not is_unconnected or not _CONNECTION.search(error.line):
         return None
     return suspected(inquiry.ask(stores[0]))

@@ -12,7 +12,7 @@ from engine.core.net.host_names import is_address
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
-from engine.walk.errors import LoggedError
+from engine.walk.errors import LoggedError, names_address, without_callees
 from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
 from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
 
@@ -45,7 +45,13 @@ class MentionTests:
     def port_holder(self, service: WalkedService, error: LoggedError) -> Cause | None:
         """Name the process that holds the port on which a service cannot listen."""
         own = {it.pid for it in self._system.processes(service.name)}
+        definition = without_callees(self._system.definition(service.name))
+        # A service that listens may repeat a visitor's text, so only its own ports count.
+        is_serving = service.is_running and bool(service.listeners)
+        ports = {it.port for it in service.listeners}
         for address in error.addresses:
+            if is_serving and address.port not in ports and not names_address(definition, address):
+                continue
             holder = self._system.holder(service.name, address.port)
             if holder is not None and holder.pid not in own:
                 summary = (

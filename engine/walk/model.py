@@ -227,6 +227,10 @@ class System(Protocol):
         """Return the processes of a service."""
         ...
 
+    def uptime_s(self, service: str) -> float:
+        """Return for how long a service's first process has run, or 0 if it has ended."""
+        ...
+
     def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port in a service's network."""
         ...

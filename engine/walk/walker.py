@@ -36,10 +36,13 @@ def walk_site(
     system: System,
     visits: FailedVisits | None = None,
     served: ProbeResult | None = None,
+    *,
+    has_worked: bool = True,
 ) -> Walk:
     """Follow the failure of ``page``, or else that of ``visits``, to its cause.
 
     The page is requested, unless ``served`` is the result of a probe that has just succeeded.
+    ``has_worked`` is False if the page is not known to have existed.
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     result, site = response.result, page.site
@@ -51,6 +54,9 @@ def walk_site(
         return Walk(site.name, state, f"{site.name} {summary}", tuple(inquiry.steps), cause)
 
     cause, is_gone = _follow(page, response, inquiry, services, system)
+    if not (result.is_failure or is_gone or cause) and has_worked:
+        cause = _lost_index(page, result, system)
+        is_gone = cause is not None
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
         return ended(Availability.DOWN, f"is down ({what})", cause)
     cause = _follow_others(site, visits, inquiry, services) or cause
@@ -163,9 +169,7 @@ def _follow(
         is_denied = error is not None and error.number == errno.EACCES
         if error is not None and is_denied:
             return inquiry.mentions.paths(site.proxy, error), False
-        is_lost = result.status in (403, 404) and bool(directory) and page.path == "/"
-        lost = lost_index(site.proxy, directory, system) if is_lost else None
-        return lost, lost is not None
+        return None, False
     # Another process may hold the address of a service that could not start.
     if cause := next(filter(None, map(inquiry.ask_owner, filter(is_local, upstreams))), None):
         return cause if len(upstreams) == 1 else suspected(cause), False
@@ -175,6 +179,12 @@ def _follow(
     backends += (it for it in (*page.callees, *site.callees) if it in services and upstreams)
     causes = [inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends)]
     return _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False), False
+
+
+def _lost_index(page: PageTarget, result: ProbeResult, system: System) -> Cause | None:
+    directory = page.route.directory if page.route is not None else ""
+    is_lost = result.status in (403, 404) and bool(directory) and page.path == "/"
+    return lost_index(page.site.proxy, directory, system) if is_lost else None
 
 
 def _follow_others(

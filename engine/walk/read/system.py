@@ -1,6 +1,7 @@
 """The tests of a walk on this machine."""
 
 import errno
+import math
 import os
 import posixpath
 import re
@@ -35,6 +36,7 @@ from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
+from engine.core.procfs.read import read_process_stat
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
@@ -218,6 +220,12 @@ class LocalSystem:
     def processes(self, service: str) -> Sequence[ProcessState]:
         """Return the processes of a service."""
         return self._processes.get(service, ())
+
+    def uptime_s(self, service: str) -> float:
+        """Return for how long a service's first process has run, or 0 if it has ended."""
+        found = next(filter(None, map(read_process_stat, self._services[service].pids[:1])), None)
+        started_s = found.start_ticks / os.sysconf("SC_CLK_TCK") if found else math.inf
+        return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - started_s)
 
     def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port."""

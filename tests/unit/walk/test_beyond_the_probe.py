@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.model import CheckReport
+from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.server.machine_walks import run_walks
 from engine.topology.health import Availability, SiteHealth
@@ -27,7 +28,7 @@ from engine.walk.read.changes import changed_files
 from engine.walk.read.holders import awaited_lock
 from engine.walk.read.system import LocalSystem
 from engine.walk.visits import failed_visits
-from engine.walk.walker import walk_service
+from engine.walk.walker import walk_service, walk_site
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 
@@ -266,3 +267,73 @@ def test_a_stopped_database_whose_port_is_taken_is_asked(host):
         }
         cause = Inquiry(services, LocalSystem(services, 60), Symptom(is_failing=True)).ask("app")
     assert (cause.is_confirmed, cause.object.name) == (True, f":{address.port}")
+
+
+def test_a_crash_loop_is_suspected_for_a_port_on_which_nothing_listens(host, monkeypatch):
+    host.status = 502
+    host.listener.close()
+    host.log.write_text("Error: Cannot find module './result'\n")
+    route = Route("/", RouteKind.UPSTREAM, (host.upstream,))
+    site = Site("a.test", "proxy", (), Address(*host.proxy.server_address), routes=(route,))
+    services = {
+        "proxy": WalkedService(name="proxy", pids=(host.pid,), listeners=(site.address,)),
+        "app": WalkedService(name="app", pids=(host.pid,), log_files=(str(host.log),)),
+    }
+    for limit_s, is_named in ((3_600, True), (0, False)):
+        monkeypatch.setattr("engine.walk.inquiry.RESTARTING_S", limit_s)
+        cause = walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60)).cause
+        assert (cause.is_confirmed, "Cannot find module" in cause.summary) == (False, is_named)
+
+
+def test_a_directory_that_never_had_an_index_may_lose_files(host):
+    host.status, downloads = 404, host.directory / "downloads"
+    downloads.mkdir()
+    (downloads / "old.zip").touch()
+    (downloads / "old.zip").unlink()
+    route = Route("/", RouteKind.UPSTREAM, directory=str(downloads))
+    site = Site("a.test", "proxy", (), Address(*host.proxy.server_address), routes=(route,))
+    health = (SiteHealth("a.test", Availability.UNKNOWN, "HTTP 404", has_worked=True),)
+    report = CheckReport(at_ms=20_000, system_map=SystemMap(sites=(site,)), sites=health)
+    services = {"proxy": WalkedService(name="proxy", pids=(host.pid,))}
+    assert not list(run_walks("", services, report, ()))
+    [walk] = run_walks("", services, report, (), requests(("GET /", 200)))
+    assert walk.state is Availability.DOWN
+
+
+def test_a_visitors_text_in_an_error_shows_no_outage_and_no_taken_port(host):
+    (script := host.directory / "calc.py").touch()
+    host.log.write_text(f"ValueError: invalid literal: 'SyntaxError {script}:1'\n" * 3)
+    assert host.walk().state is Availability.UNKNOWN
+    host.status = 500
+    host.error = f"ValueError: invalid literal: 'port {host.proxy.server_address[1]} in use'"
+    assert not host.walk().cause.is_confirmed
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Connected to redis at 127.0.0.1:{}\nOSError: [Errno 98] Address already in use",
+        "Using postgres://127.0.0.1:{}/db\nError: Port is already in use",
+        "Port {} is in use, trying another one...\nError: license expired",
+    ],
+)
+def test_another_port_in_the_log_is_not_confirmed_as_taken(host, text):
+    host.log.write_text(text.format(host.proxy.server_address[1]))
+    app = WalkedService(name="app", is_running=False, exit="code 1", log_files=(str(host.log),))
+    assert not walk_service("app", {"app": app}, LocalSystem({"app": app}, 60)).cause.is_confirmed
+
+
+@pytest.mark.parametrize(
+    ("error", "is_outage"),
+    [
+        ("FileNotFoundError: No such file or directory: 'avatar.png'", False),
+        ("DB Error: SQLSTATE[HY000] [2002] No such file or directory", True),
+    ],
+)
+def test_a_stopped_store_explains_only_a_failed_connection(host, error, is_outage):
+    host.log.write_text(f"{error}\n" * 3)
+    services = {
+        "app": WalkedService(name="app", pids=(host.pid,), log_files=(str(host.log),)),
+        "db": WalkedService(name="db", is_store=True, is_running=False, was_stopped=True),
+    }
+    assert logged(services, "a.test").is_outage is is_outage
