@@ -7,6 +7,7 @@ from typing import NamedTuple
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH
+from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
@@ -97,6 +98,11 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         or finding.check.fault is FaultKind.CRASH
         or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
     )
+
+
+def _is_small_surge(subject: Candidate, _other: Candidate, _evidence: Evidence) -> bool:
+    finding = _finding(subject)
+    return finding.check.id == SATURATION.id and finding.value < MIN_HEAVY_REQUESTS
 
 
 def _may_follow(subject: Candidate, other: Candidate, evidence: Evidence) -> bool:
@@ -217,6 +223,8 @@ RULES = (
          "an unrelated finding explains the incident as well"),
     Rule("unsettled", FINDING + WARNING, WEAKER, (), _is_unsettled,
          "it can be an effect, and it is very new or came with a release"),
+    Rule("small-surge", FINDING, WEAKER, (), _is_small_surge,
+         "so few requests may only coincide with the outage"),
     Rule("other-process", FINDING + WARNING, WEAKER, PROCESS, _is_other_death,
          "an unrelated process that is down explains the incident as well"),
     Rule("other-problem", OVERLOAD, WEAKER, FINDING, _is_other_problem,

@@ -66,6 +66,8 @@ class TrackedFinding(NamedTuple):
     site: str = ""
     outage_of: str = ""
     client_block: ClientBlock | None = None
+    value: int = 0
+    """The check's latest measurement."""
 
     @property
     def service(self) -> ServiceName:
@@ -224,6 +226,7 @@ class CheckResults:
             site=finding.site or (finding.object.name if finding.object.kind == "site" else ""),
             outage_of=finding.outage_of,
             client_block=finding.client_block,
+            value=finding.value,
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

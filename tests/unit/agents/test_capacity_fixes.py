@@ -36,9 +36,9 @@ def last_plan(site: Site):
     return [it.plan for it in site.submitted if isinstance(it, PlanProposed)][-1]
 
 
-def flood(site: Site, **more: object) -> None:
+def flood(site: Site, value: int = 600, **more: object) -> None:
     client = CheckedObject("client", BLOCK.address)
-    site.find(SATURATION, WEB, object=client, affected=(PROXY,), value=600, **more)
+    site.find(SATURATION, WEB, object=client, affected=(PROXY,), value=value, **more)
 
 
 def test_a_flooding_client_is_blocked_after_an_approval_that_shows_its_address():
@@ -169,3 +169,12 @@ def test_a_pool_that_is_full_for_another_reason_is_escalated_during_that_pause()
     log(site, WORKERS, 12)
     assert restart_block_reason(site.windows[0], WEB, site.now_ms)
     assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
+
+
+def test_a_small_surge_is_only_suspected_and_its_block_is_still_offered():
+    site = Site(checks=CHECKS)
+    flood(site, value=150, client_block=BLOCK)
+    site.fail_users()
+    until_planned(site)
+    assert last_plan(site).actions == (block_action(BLOCK, "", 900),)
+    assert (site.cause.status, site.cause.service) == ("suspected", WEB)

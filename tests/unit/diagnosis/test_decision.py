@@ -117,6 +117,7 @@ CASES = {
         evidence(finding("datastore.connections", DB, onset_ms=NOW - 1_000)),
         "datastore.connections",
     ),
+    "small-surge": (evidence(finding("traffic.saturation", WEB, value=90)), "traffic.saturation"),
     "other-process": (evidence(LOCK, services={REDIS: DEAD}), "database.blocked"),
     "other-problem": (
         evidence(OVERLOAD, finding("redis.memory", "elsewhere", severity=1)),
