@@ -97,6 +97,7 @@ class Inquiry:
             yield cause
         if symptom.is_timeout:
             yield from self._awaited(service, processes)
+            yield self._closed_container(name, proxy)
         own, earlier = self._errors(name, proxy)
         if not own:
             self.steps.append(Step(f"{name} is running", StepResult.PASSED))
@@ -203,6 +204,15 @@ class Inquiry:
             yield self.ask(peer.service) or (None if server is None else self.ask_holder(server))
             subject = CheckedObject("service" if peer.service else "address", target)
             yield Cause(False, subject, f"{title}, because {detail}.", services=(name,))
+
+    def _closed_container(self, name: str, proxy: str) -> Cause | None:
+        """Return the rule that blocks a container's own address. Its published port still accepts."""
+        addresses = self._system.own_addresses(name)[:MAX_ADDRESSES] if proxy else ()
+        rules = [self._system.firewall(proxy, it) for it in addresses]
+        if not rules or None in rules or (rule := rules[0]) is None:
+            return None
+        self.steps.append(Step(f"{proxy} → {addresses[0]}", StepResult.FAILED, rule.object.name))
+        return replace(rule, services=(name, proxy))
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller`` once, and return 0, the error number, or None if that is not possible."""

@@ -247,6 +247,10 @@ class System(Protocol):
         """Return the firewall rule that blocks a connection, as a cause."""
         ...
 
+    def own_addresses(self, service: str) -> Sequence[Address]:
+        """Return where a service listens inside a network of its own, as a container has."""
+        ...
+
     def inbound_firewall(self, site: Site) -> Cause | None:
         """Return the firewall rule that keeps visitors from a site, as a cause."""
         ...

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
 
 from engine.checks.datastores.read.processes import MAX_DESCRIPTORS, MAX_TCP_ROWS, socket_inodes
@@ -28,6 +29,12 @@ def port_holder(network_pid: int, port: int) -> Process | None:
     inodes = {it.inode for it in rows if it.local_port == port}
     pids = map(int, proc.entries("/proc", proc.MAX_PROCESSES) if inodes else ())
     return next((_process(it) for it in pids if inodes & socket_inodes(it)), None)
+
+
+def open_ports(network_pid: int) -> list[int]:
+    """Return the ports that listen beyond loopback in the network of process ``network_pid``."""
+    rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
+    return sorted({it.local_port for it in rows if not ip_address(it.local[0]).is_loopback})
 
 
 def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:

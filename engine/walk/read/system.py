@@ -259,6 +259,14 @@ class LocalSystem:
         )
         return _rule_cause(rule, summary, caller, is_confirmed=True)
 
+    def own_addresses(self, service: str) -> Sequence[Address]:
+        """Return the IPv4 addresses on which a service listens inside a network of its own."""
+        pid = self._pid(service)
+        if network_of(pid) == network_of("self"):
+            return ()
+        hosts = [it for it in local_addresses(pid) if ":" not in it][:MAX_HOSTS]
+        return [Address(host, port) for port in holders.open_ports(pid) for host in hosts]
+
     def inbound_firewall(self, site: Site) -> Cause | None:
         """Return the rule that blocks visitors. It is confirmed if DNS sends them to this machine."""
         pid, port = self._pid(site.proxy), site.address.port if site.address else 0

@@ -14,7 +14,10 @@ from engine.walk.firewall import (
     parse_iptables,
     parse_nftables,
 )
+from engine.walk.inquiry import Inquiry, Symptom
+from engine.walk.model import WalkedService
 from engine.walk.read.firewall import blocking_rule
+from engine.walk.read.system import LocalSystem
 
 LOOPBACK = ip_address("127.0.0.1")
 LOCAL = Packet(4, LOOPBACK, LOOPBACK, 5432, 0, "lo")
@@ -268,3 +271,24 @@ ZONES += "chain zones { goto public; }\n"
 def test_the_verdict_agrees_with_a_real_nftables_table(namespace, table, expected):
     load(namespace, ["nft", "-f", "-"], f"table inet t {{\n{table}}}")
     check_verdict(namespace, expected)
+
+
+def test_a_rule_before_a_containers_own_address_is_found(namespace):
+    load(namespace, ["ip", "address", "add", "192.0.2.2/32", "dev", "lo"], "")
+    code = "import socket; s = socket.create_server(('192.0.2.2', 80)); print(); input()"
+    argv = ["nsenter", "-n", "-t", str(namespace.pid), sys.executable, "-u", "-c", code]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+        server.stdout.readline()
+        services = {it: WalkedService(name=it, pids=(server.pid,)) for it in ("proxy", "app")}
+
+        def ask():
+            inquiry = Inquiry(services, LocalSystem(services, 60), Symptom(True, is_timeout=True))
+            return inquiry.ask("app", proxy="proxy")
+
+        before = ask()
+        load(namespace, ["iptables-nft", "-A", "OUTPUT", "-d", "192.0.2.2", "-j", "DROP"], "")
+        cause = ask()
+        server.kill()
+    assert not (before and before.is_confirmed)
+    assert (cause.is_confirmed, cause.services) == (True, ("app", "proxy"))
+    assert "192.0.2.2:80" in cause.summary
