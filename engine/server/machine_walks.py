@@ -63,7 +63,7 @@ def run_walks(
             is_down = Availability.DOWN in (walk.state, machine.health_of(site).state)
             if target or walk.cause is not None or (is_down and walk.state is not Availability.UP):
                 down_proxies |= {site.proxy} if is_down else set()
-                explained |= _explained_by(walk, site)
+                explained.update(_explained_by(walk, site))
                 yield walk
     proxies = dict.fromkeys(it.proxy for it in sites if it.proxy not in down_proxies)
     others: list[Callable[[], Walk | None]] = [partial(machine.shared_log, it) for it in proxies]
@@ -78,7 +78,7 @@ def run_walks(
                 yield other
 
 
-def _explained_by(walk: Walk, site: Site) -> set[object]:
+def _explained_by(walk: Walk, site: Site) -> Iterable[object]:
     """Return the object and the steps that need no walk of their own. A guess replaces no service's walk."""
     steps = {it.name for it in walk.steps}
     if walk.cause is not None and walk.cause.is_confirmed:

@@ -207,7 +207,7 @@ class Inquiry:
 
     def _closed_container(self, name: str, proxy: str) -> Cause | None:
         """Return the rule that blocks a container's own address. Its published port still accepts."""
-        addresses = self._system.own_addresses(name)[:MAX_ADDRESSES] if proxy else ()
+        addresses = self._system.own_addresses(name)[: MAX_ADDRESSES if proxy else 0]
         rules = [self._system.firewall(proxy, it) for it in addresses]
         if not rules or None in rules or (rule := rules[0]) is None:
             return None

@@ -58,7 +58,7 @@ def logged_failure(
                 if store := _stopped_store(error, services, inquiry):
                     return LoggedFailure(store, is_outage=True)
                 cause = unproven_cause(service, error, system)
-                return cause and LoggedFailure(cause, is_broken)
+                return LoggedFailure(cause, is_broken) if cause is not None else None
     return None
 
 

@@ -34,7 +34,7 @@ def port_holder(network_pid: int, port: int) -> Process | None:
 def open_ports(network_pid: int) -> list[int]:
     """Return the ports that listen beyond loopback in the network of process ``network_pid``."""
     rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
-    return sorted({it.local_port for it in rows if not ip_address(it.local[0]).is_loopback})
+    return sorted({it.local_port for it in rows if not ip_address(it.local.host).is_loopback})
 
 
 def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:
