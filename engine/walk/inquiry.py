@@ -15,6 +15,7 @@ from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import LOST_LISTENER
 from engine.topology.proxy.model import Address
+from engine.topology.proxy.programs import program_named
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
 from engine.walk.errors import (
@@ -278,9 +279,8 @@ class Inquiry:
         if cause := self.ask_owner(address):
             return replace(cause, summary=f"{summary} {cause.summary}")
         services = [it for it in self._services.values() if not it.is_job]
-        failed = [
-            it.name for it in services if not (it.is_running or it.was_stopped or it.is_store)
-        ]
+        possible = (it for it in services if not (it.is_store and program_named(caller)))
+        failed = [it.name for it in possible if not (it.is_running or it.was_stopped)]
         failed = [it for it in failed[:MAX_STOPPED] if errors_in(self._system.last_lines(it))]
         # A manager reports a service in a crash loop as running.
         starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
@@ -455,7 +455,8 @@ class Inquiry:
 
 
 def _stem(name: str) -> str:
-    return name.partition("@")[0].removesuffix("-server")
+    """Return a service's name as ``/etc/services`` would spell it."""
+    return name.partition("@")[0].removesuffix("-server").replace("mariadb", "mysql")
 
 
 def _unless_old(cause: Cause | None) -> Cause | None:
