@@ -120,7 +120,7 @@ class _Machine:
             visits = shared._replace(is_outage=False)  # They may be another site's.
         logged = (it.sample for name in (site.name, "") for it in self._logged[site.proxy, name])
         has_worked = known.state is Availability.DOWN or any(
-            it.status < 400 and without_site(it.route) == f"GET {page.path}" for it in logged
+            it.status < 300 and without_site(it.route) == f"GET {page.path}" for it in logged
         )
         walk = walk_site(page, self._services, system, visits, served, has_worked=has_worked)
         if served and walk.state is Availability.DOWN:
@@ -211,6 +211,10 @@ def _select(
         if target == name or ("://" not in target and internal_name(name) == target):
             sites = [it for it in system_map.sites if name in (it.proxy, *it.callees)]
             return sites, [] if sites else [name]
+    # The sites of a proxy that does not run are not on the map.
+    down = [name for name, it in services.items() if not it.is_running and program_named(name)]
+    if down and "." in host:
+        return [], down
     known = [*(it.name for it in system_map.sites), *services]
     listed = ", ".join(known[:MAX_NAMED]) + (" and more" if len(known) > MAX_NAMED else "")
     raise Malformed(

@@ -278,18 +278,15 @@ class Inquiry:
         summary = f"Nothing listens on {subject.name}."
         if cause := self.ask_owner(address):
             return replace(cause, summary=f"{summary} {cause.summary}")
-        services = [it for it in self._services.values() if not it.is_job]
-        possible = (it for it in services if not (it.is_store and program_named(caller)))
-        failed = [it.name for it in possible if not (it.is_running or it.was_stopped)]
-        failed = [it for it in failed[:MAX_STOPPED] if errors_in(self._system.last_lines(it))]
+        is_proxy = program_named(caller) is not None
+        services = [
+            it for it in self._services.values() if not (it.is_job or (is_proxy and it.is_store))
+        ]
         # A manager reports a service in a crash loop as running.
         starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
         looping = [it for it in starting if errors_in(self._system.last_lines(it.name))]
         if len(looping) == 1 and (cause := self._why_idle(looping[0])):
             guess = f"{summary} A service that has just started may be its server: {cause.summary}"
-            return replace(cause, is_confirmed=False, summary=guess)
-        if len(failed) == 1 and (cause := self.ask(failed[0])):
-            guess = f"{summary} A service that has failed may be its server: {cause.summary}"
             return replace(cause, is_confirmed=False, summary=guess)
         if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
             summary += f" Not running: {', '.join(stopped)}."

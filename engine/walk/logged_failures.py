@@ -1,6 +1,7 @@
 """Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
 
 import errno
+import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -11,7 +12,7 @@ from engine.walk.inquiry import Inquiry
 from engine.walk.model import NEW_S, Cause, LogLine, Step, StepResult, System, WalkedService
 from engine.walk.suspects import nearby_changes, suspected, unproven_cause
 
-RECENT_S, MIN_REPEATS, TIMESTAMP_SLACK_S = 60, 3, 1
+RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
 _UNLOADABLE_CODE = re.compile(
     r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)|(?:Import|ModuleNotFound|Load)Error"
     r"|(?:Class|Interface|Trait) \S+ not found|Failed opening required|Cannot find (?:module|package)"
@@ -46,17 +47,21 @@ def logged_failure(
     for service in (services[it] for it in site.callees if it in services):
         lines = _recent_lines(site, service, system) if service.is_running else []
         errors = [it for it in _errors(lines) if not _is_of_other_site(site, service, it[0])]
-        for error, count in sorted(errors, key=lambda it: not _is_unloadable(it[0])):
-            is_repeated = count >= MIN_REPEATS
-            is_broken = (is_repeated or has_failed_visit) and _is_broken(
-                service, error, lines, system
-            )
-            if is_repeated or is_broken:
-                verb = "keeps logging" if is_repeated else "logs"
-                step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+        errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
+        for error, count in errors[:MAX_ERRORS]:
+            is_repeated, is_unloadable = count >= MIN_REPEATS, _is_unloadable(error)
+            if not (is_repeated or (is_unloadable and has_failed_visit)):
+                continue
+            verb = "keeps logging" if is_repeated else "logs"
+            step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+            if store := _stopped_store(error, services):
                 inquiry.steps.append(step)
-                if store := _stopped_store(error, services, inquiry):
-                    return LoggedFailure(store, is_outage=True)
+                cause = suspected(inquiry.ask(store))
+                return LoggedFailure(cause, is_outage=True) if cause is not None else None
+            changed_s = _unrepaired_s(service, error, lines, system)
+            is_broken = is_unloadable and changed_s is not None and changed_s < NEW_S
+            if is_broken or (is_repeated and changed_s is not None):
+                inquiry.steps.append(step)
                 cause = unproven_cause(service, error, system)
                 return LoggedFailure(cause, is_broken) if cause is not None else None
     return None
@@ -89,24 +94,19 @@ def _is_unloadable(error: LoggedError) -> bool:
     return found is not None and not _QUOTED.search(line[: found.start()])
 
 
-def _is_broken(
+def _unrepaired_s(
     service: WalkedService, error: LoggedError, lines: Sequence[LogLine], system: System
-) -> bool:
-    """Check for code that cannot be loaded since a file has changed. It fails for everybody who needs it."""
-    if not _is_unloadable(error):
-        return False
-    changed_s = min((it.age_s for it in nearby_changes(service, error, system)), default=NEW_S)
-    # A change after the error may have repaired it, as during a deployment.
-    since = _errors(lines, min(RECENT_S, changed_s + TIMESTAMP_SLACK_S))
-    return changed_s < NEW_S and any(it.key == error.key for it, _ in since)
+) -> float | None:
+    """Return the age of the service's newest change, or None if the error has not recurred since."""
+    changed_s = min((it.age_s for it in nearby_changes(service, error, system)), default=math.inf)
+    # A crash loop logs its error until the moment of the repair. A pool of scripts has none.
+    started_s = RECENT_S if service.directories else system.uptime_s(service.name)
+    since = _errors(lines, min(RECENT_S, started_s, changed_s + TIMESTAMP_SLACK_S))
+    return changed_s if any(it.key == error.key for it, _ in since) else None
 
 
-def _stopped_store(
-    error: LoggedError, services: Mapping[str, WalkedService], inquiry: Inquiry
-) -> Cause | None:
-    """Suspect a data store that is not running, if a connection has failed and no address is logged."""
+def _stopped_store(error: LoggedError, services: Mapping[str, WalkedService]) -> str:
+    """Return a data store that is not running, if a connection has failed and no address is logged."""
     stores = [it.name for it in services.values() if it.is_store and not it.is_running]
     is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
-    if not stores or not is_unconnected or not _CONNECTION.search(error.line):
-        return None
-    return suspected(inquiry.ask(stores[0]))
+    return "".join(stores[:1]) if is_unconnected and _CONNECTION.search(error.line) else ""

@@ -55,15 +55,30 @@ def unproven_cause(
     return Cause(False, subject, summary, service.log_command, (name,)) if summary else None
 
 
-def lost_index(proxy: str, directory: str, system: System) -> Cause | None:
-    """Return a site's directory as the suspect, if it has no index file and has just lost a file."""
+def redirect_loop(proxy: str, system: System) -> Cause | None:
+    """Return the proxy's settings as the suspect for a redirect loop, if they have just changed."""
+    changed = [it for it in system.changed_files(proxy) if it.age_s < NEW_S]
+    summary = f"The page redirects to itself. {newest_changes(proxy, changed)}"
+    return (
+        Cause(False, CheckedObject("service", proxy), summary, services=(proxy,))
+        if changed
+        else None
+    )
+
+
+def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -> Cause | None:
+    """Return a site's directory, if it has just gone, or has no index file and has just lost a file."""
+    root = system.test_path(proxy, directory, writes=False) if "$" not in directory else None
+    if root is not None and root.problem is PathProblem.MISSING:
+        ages = (root.age_s, *(it.age_s for it in system.changed_files(proxy)))
+        # A site may be given a directory such as /nonexistent on purpose.
+        is_new = min(ages) < NEW_S and root.path.count("/") > 1
+        return path_cause(proxy, root, is_tied=is_static) if is_new else None
     paths = [posixpath.join(directory, it) for it in ("index.html", "index.php")]
     tests = [system.test_path(proxy, it, writes=False) for it in paths]
     missing = [it for it in tests if it and it.problem is PathProblem.MISSING and it.age_s < NEW_S]
-    if len(missing) < len(paths):
+    if root is None or len(missing) < len(paths):
         return None
-    if missing[0].path != paths[0]:
-        return None  # The whole directory is missing, as it may always have been.
     changed = system.changed_files(proxy, [directory])
     folder = posixpath.dirname(paths[0])
     own = (it for it in changed if folder in (it.path, posixpath.dirname(it.path)))

@@ -3,7 +3,7 @@
 import errno
 from collections.abc import Iterator, Mapping, Sequence
 
-from engine.checks.sites.history import ProbeResult
+from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.formats import ABANDONED
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
@@ -23,7 +23,7 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
-from engine.walk.suspects import lost_index, suspected
+from engine.walk.suspects import lost_index, redirect_loop, suspected
 
 _GATEWAY_ERRORS, _TIMEOUTS = (502, 503, 504), (0, ABANDONED, 504)
 LOG_SLACK_S = 3.0
@@ -55,7 +55,7 @@ def walk_site(
 
     cause, is_gone = _follow(page, response, inquiry, services, system)
     if not (result.is_failure or is_gone or cause) and has_worked:
-        cause = _lost_index(page, result, system)
+        cause = _lost_page(page, result, system)
         is_gone = cause is not None
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
         return ended(Availability.DOWN, f"is down ({what})", cause)
@@ -76,7 +76,8 @@ def walk_site(
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete:
         return ended(Availability.UP, f"is up ({what})", cause)
-    return ended(Availability.UNKNOWN, f"refuses an anonymous request ({what})", cause)
+    how = "refuses an anonymous request" if result.status in (401, 403) else "serves no page"
+    return ended(Availability.UNKNOWN, f"{how} ({what})", cause)
 
 
 def _symptom(response: Response, visits: FailedVisits | None) -> Symptom:
@@ -181,10 +182,14 @@ def _follow(
     return _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False), False
 
 
-def _lost_index(page: PageTarget, result: ProbeResult, system: System) -> Cause | None:
-    directory = page.route.directory if page.route is not None else ""
-    is_lost = result.status in (403, 404) and bool(directory) and page.path == "/"
-    return lost_index(page.site.proxy, directory, system) if is_lost else None
+def _lost_page(page: PageTarget, result: ProbeResult, system: System) -> Cause | None:
+    """Return the recent change that has probably made a page unavailable, although nothing fails."""
+    proxy, route = page.site.proxy, page.route
+    if result.detail == REDIRECT_LOOP:
+        return redirect_loop(proxy, system)
+    if route is None or not route.directory or page.path != "/" or result.status not in (403, 404):
+        return None
+    return lost_index(proxy, route.directory, system, is_static=not route.upstreams)
 
 
 def _follow_others(

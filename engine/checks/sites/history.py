@@ -14,6 +14,7 @@ MIN_RESULTS = 2
 MAX_GAP_MS = 120_000
 """A longer time between two updates was not monitored."""
 HOUR_MS = 3_600_000
+REDIRECT_LOOP = "a redirect loop"
 MAX_DEPARTED, DEPARTED_KEPT_MS = 256, 7 * 24 * HOUR_MS
 
 

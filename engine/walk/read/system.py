@@ -61,6 +61,7 @@ MYSQL_PORT, MYSQL_TRUSTED_S = 3306, 3_600
 """MySQL blocks a remote client after 100 connections without a login, so a success is remembered."""
 _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
 _PROPERTIES = "ExecStart,Environment,User,DynamicUser,RootDirectory,WorkingDirectory,InvocationID"
+_PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}}{{end}}"
 _COMMAND = re.compile(r"path=(/\S+) ; argv\[\]=(.*?) ; ")
 
 
@@ -214,7 +215,12 @@ class LocalSystem:
         return ()
 
     def definition(self, service: str) -> str:
-        """Return the command and the variables of a unit."""
+        """Return the command and the variables of a unit, or the published ports of a stopped container."""
+        known = self._services[service]
+        if known.containers and not known.pids:
+            return logs.tool_output(
+                "docker", "inspect", f"--format={_PORTS}", "--", known.containers[0]
+            )
         return " ".join(self._unit(service).get(it, "") for it in ("ExecStart", "Environment"))
 
     def processes(self, service: str) -> Sequence[ProcessState]:

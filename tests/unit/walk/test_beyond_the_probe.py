@@ -337,3 +337,35 @@ def test_a_stopped_store_explains_only_a_failed_connection(host, error, is_outag
         "db": WalkedService(name="db", is_store=True, is_running=False, was_stopped=True),
     }
     assert logged(services, "a.test").is_outage is is_outage
+
+
+def test_a_static_site_whose_directory_has_just_gone_is_down(host):
+    host.status, gone = 404, str(host.directory / "gone")
+    for directory, is_down in ((gone, True), ("/nonexistent", False)):
+        route = Route("/", RouteKind.UPSTREAM, directory=directory)
+        site = Site("a.test", "proxy", (), Address(*host.proxy.server_address), routes=(route,))
+        services = {"proxy": WalkedService(name="proxy", pids=(host.pid,))}
+        walk = walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
+        assert (walk.state is Availability.DOWN) is is_down
+        assert (walk.cause and walk.cause.object.name) == (gone if is_down else None)
+
+
+def test_a_host_name_selects_a_proxy_that_is_not_running():
+    services = {"nginx": WalkedService(name="nginx", is_running=False, was_stopped=True)}
+    [walk] = run_walks("https://a.test/", services, CheckReport(at_ms=0), ())
+    assert walk.summary == "nginx is not running"
+
+
+def test_an_unrelated_failed_service_is_not_blamed_for_a_closed_port(host):
+    host.log.write_text("OSError: No such file or directory: '/usr/local/bin/sync'\n")
+    host.listener.close()
+    services = {
+        "app": WalkedService(name="app", pids=(host.pid,), listeners=(Address(port=1),)),
+        "sync": WalkedService(
+            name="sync", is_running=False, exit="code 1", log_files=(str(host.log),)
+        ),
+    }
+    inquiry = Inquiry(services, LocalSystem(services, 60), Symptom(is_failing=True))
+    assert inquiry.connect("app", host.upstream)
+    summary = inquiry.why_unreachable("app", host.upstream).summary
+    assert summary == f"Nothing listens on {host.upstream.path}. Not running: sync."

@@ -3,11 +3,13 @@
 import socket
 import time
 from contextlib import ExitStack, suppress
+from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
 from engine.checks.datastores.read.sockets import Endpoint, open_socket
-from engine.checks.sites.history import ProbeResult
+from engine.checks.sites.error_pages import is_error_page
+from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
 from engine.checks.synthetic.flows import USER_AGENT
 from engine.checks.synthetic.read.http import (
@@ -51,7 +53,7 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
         url = following
     status, is_loop = response.status, following in visited and not has_cookies
     return ProbeResult(
-        "a redirect loop" if is_loop else f"HTTP {status}",
+        REDIRECT_LOOP if is_loop else f"HTTP {status}",
         is_failure=status >= 500 and status != 501,
         is_complete=status < 400 and not is_loop,
         is_missing=is_loop or status in (400, 403, 404, 421),
@@ -81,7 +83,7 @@ def _exchange(
         f"GET {path} HTTP/1.1\r\nHost: {url.netloc.rpartition('@')[2]}\r\nUser-Agent: {USER_AGENT}\r\n"
         f"{forwarded}Accept: text/html,*/*\r\nAccept-Encoding: gzip\r\nConnection: close\r\n\r\n"
     )
-    is_connected, left_s = False, max(0.001, deadline_s - time.monotonic())
+    is_connected, body, left_s = False, b"", max(0.001, deadline_s - time.monotonic())
     try:
         with ExitStack() as stack:
             link = stack.enter_context(_connect(site.address or Address(), network_pid, left_s))
@@ -99,11 +101,15 @@ def _exchange(
             # A server logs an error if its client leaves early, but a stream has no end.
             with suppress(OSError, HTTPException):
                 link.settimeout(1)
-                response.read(MAX_BODY_BYTES)
+                body = response.read(MAX_BODY_BYTES)
     except PermissionError:
         raise
     except (OSError, HTTPException, ValueError) as error:
         return ProbeResult(failure_reason(error), is_failure=True, is_connected=is_connected)
+    if response.status == HTTPStatus.OK and is_error_page(
+        body, response.headers.get("Content-Encoding", "")
+    ):
+        return ProbeResult("an error page with HTTP 200", is_failure=True, status=response.status)
     return response
 
 

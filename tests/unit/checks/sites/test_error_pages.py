@@ -1,0 +1,28 @@
+"""Error pages that are sent with the status 200."""
+
+import gzip
+
+import pytest
+
+from engine.checks.sites.error_pages import is_error_page
+
+
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        (b"<html><head><title>DokuWiki Setup Error</title>", True),
+        (b"<title>\n Database Error\n</title>", True),
+        (b"<br />\n<b>Fatal error</b>:  Uncaught Error", True),
+        (b"<?php\nrequire 'config.php';", True),
+        (b"<title>How I fixed a database error</title>", False),
+        (b"<title>Trial and Error</title>", False),
+        (b"<title>Shop</title><svg><title>Error</title></svg>", False),
+        (b"<title>Blog</title><pre><?php echo 1; Fatal error: x</pre>", False),
+        (b'<?xml version="1.0"?><feed/>', False),
+        (b"", False),
+    ],
+)
+def test_only_a_page_that_is_nothing_but_an_error_counts(body, expected):
+    assert is_error_page(body, "") is expected
+    assert is_error_page(gzip.compress(body), "gzip") is expected
+    assert not is_error_page(body, "gzip")
