@@ -199,7 +199,8 @@ class Player:
 
     def _visit(self, timeout_s: float) -> dict[str, str]:
         """Make every kind of visit once, and return the failures."""
-        visitors, journeys = Visitors(self._fleet), self._fleet.visit
+        visitors = Visitors(self._fleet)
+        journeys = [it for it in self._fleet.visit if not it.is_placeholder]
 
         async def visit_all() -> dict[str, str]:
             visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))

@@ -39,6 +39,8 @@ class Journey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Text that the last response must contain."""
     host: str = ""
     """The ``Host`` header, which selects one of several sites behind the fleet's ``url``."""
+    is_placeholder: bool = False
+    """Whether the site exists only in a scenario. Generated faults leave its visits out."""
 
 
 class DeclaredChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -27,7 +27,7 @@ MAX_FILES, MAX_ENTRIES, MAX_CONTAINERS = 12, 2_000, 2
 RECENT_S, CRASH_LOOP_S = 300, 15
 _LOG_NAME = re.compile(r"(?:[._-](?:log|err|out)|/logs?/[^.]+)$")
 _NOT_ERRORS = re.compile(r"(?:access|slow|audit|bin|wtmp|btmp|lastlog|mail|auth)[^/]*$")
-_OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log")
+_OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log", "*/log*/*/*.log")
 _DESCRIPTOR = re.compile(r"/proc/\d+/fd/\d+")
 
 
@@ -109,7 +109,10 @@ def _closed_logs(directories: Iterable[str]) -> Iterator[str]:
     """Yield the log files that a script may open for each message, as PHP applications do."""
     for directory in directories:
         is_public = Path(directory).name in ("public", "public_html", "web", "htdocs", "www")
-        for base in (Path(directory), *([Path(directory).parent] if is_public else ())):
+        bases = [Path(directory), *([Path(directory).parent] if is_public else ())]
+        if directory.startswith("/usr/share/"):  # A package keeps its data apart from its code.
+            bases += (Path("/var/lib", it) for it in Path(directory).parts[3:4])
+        for base in bases:
             with suppress(OSError):
                 found = (it for pattern in _OWN_LOGS for it in base.glob(pattern))
                 yield from map(str, islice(found, MAX_ENTRIES))
@@ -231,13 +234,20 @@ class ServiceLogs:
                     found += dated(self._lines(path), now_s - at.st_mtime, RECENT_S)
         return self._recent.get(name, [])
 
-    def _start_error(self, service: WalkedService) -> str:
-        """Return why Docker could not start a container. The container's output is then an older one."""
-        names = service.containers[:1] if self._has_docker and not service.pids else ()
-        shown = (
-            tool_output("docker", "inspect", "--format={{.State.Error}}", "--", it) for it in names
-        )
-        return "".join(shown).strip()
+    def _start_error(self, service: WalkedService) -> list[str]:
+        """Return why Docker or a process manager could not start a service, whose own output is older."""
+        if service.pids:
+            return []
+        if service.containers and self._has_docker:
+            argv = ("docker", "inspect", "--format={{.State.Error}}", "--", service.containers[0])
+            return tool_output(*argv).strip().splitlines()
+        shown = ("systemctl", "show", "--property=Result,InvocationID", "--", service.manager_unit)
+        is_manager_down = service.manager_unit and service.exit.endswith(" is not running")
+        rows = tool_output(*shown).split() if is_manager_down else []
+        unit = {name: value for name, _, value in (it.partition("=") for it in rows)}
+        if unit.get("Result", "success") == "success":
+            return []
+        return [it.text for it in _journal([f"_SYSTEMD_INVOCATION_ID={unit.get('InvocationID')}"])]
 
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
         """Return the output of a service's last start, and the last lines of its files."""
@@ -254,7 +264,7 @@ class ServiceLogs:
             since_s = entries[0].at_s - CRASH_LOOP_S if entries else 0
             entries = [it for it in earlier if it.at_s >= since_s]
         if refusal := self._start_error(service):
-            return [refusal]
+            return refusal
         entries = entries or self._container_output(service)[-50:]
         found = [it.text for it in entries]
         # A file may still hold the errors of earlier starts, which ended before this one began.

@@ -8,7 +8,7 @@ from http.client import HTTPException, HTTPResponse
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
 from engine.checks.datastores.read.sockets import Endpoint, open_socket
-from engine.checks.sites.error_pages import is_error_page
+from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
 from engine.checks.synthetic.flows import USER_AGENT
@@ -24,7 +24,7 @@ from engine.topology.proxy.model import Address
 TIMEOUT_S = 10.0
 FIRST_GREETING_S = 1.0
 """How long a server on an unconventional port has to show that it greets its clients."""
-MAX_REDIRECTS, MAX_BODY_BYTES = 4, 1 << 20
+MAX_REDIRECTS = 4
 _GOODBYES = {b"220": b"QUIT\r\n", b"+OK": b"QUIT\r\n", b"* OK": b"a LOGOUT\r\n"}
 
 
