@@ -212,7 +212,9 @@ def _select(
             sites = [it for it in system_map.sites if name in (it.proxy, *it.callees)]
             return sites, [] if sites else [name]
     # The sites of a proxy that does not run are not on the map.
-    down = [name for name, it in services.items() if not it.is_running and program_named(name)]
+    proxies = [it for it in services.values() if program_named(it.name)]
+    has_proxy = bool(system_map.sites) or any(it.is_running for it in proxies)
+    down = [] if has_proxy else [it.name for it in proxies if _has_failed(it, has_proxy=False)]
     if down and "." in host:
         return [], down
     known = [*(it.name for it in system_map.sites), *services]

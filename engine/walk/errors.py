@@ -67,7 +67,9 @@ _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(
 _BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
 _SOURCE_FILE = re.compile(r"\.(?:py|rb|js|mjs|ts|php|go|java|rs|cc|conf)$")
 _CALL = re.compile(r"(?i)connect(?:ed|ing)\b|(?<!http)(?<!https)(?<!tcp)://")
-_OTHER_PORT = re.compile(r"(?i)in use\b.*\b(?:trying (?:another|port|\d)|instead)")
+_OTHER_PORT = re.compile(
+    r"(?i)in use\b.*\b(?:trying (?:another|port|\d)|(?:using|listening on) .{0,30}\d+ instead)"
+)
 _OWN_VARIABLE = re.compile(r"(?:HTTP_|APP_|SERVER_)?PORT=|\w*(?:BIND|LISTEN|URLS|CMD_ARGS)\w*=")
 _CALLEE = re.compile(r"[A-Z][A-Z\d_]*=|\S*(?<!tcp)(?<!unix)://(?!0\.0\.0\.0)")
 _ERROR_NUMBERS = (

@@ -9,15 +9,27 @@ from typing import NamedTuple
 from engine.topology.model import Site
 from engine.walk.errors import RELAYED, LoggedError, quoted, severe_errors
 from engine.walk.inquiry import Inquiry
-from engine.walk.model import NEW_S, Cause, LogLine, Step, StepResult, System, WalkedService
+from engine.walk.model import (
+    NEW_S,
+    Cause,
+    ChangedFile,
+    FailedVisits,
+    LogLine,
+    Step,
+    StepResult,
+    System,
+    WalkedService,
+)
 from engine.walk.suspects import nearby_changes, suspected, unproven_cause
 
 RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
-_UNLOADABLE_CODE = re.compile(
-    r"Parse error|(?:Syntax|Indentation)Error(?!.*JSON)|(?:Import|ModuleNotFound|Load)Error"
-    r"|(?:Class|Interface|Trait) \S+ not found|Failed opening required|Cannot find (?:module|package)"
-    r"|Call to undefined function|Template(?:NotFound|DoesNotExist)"
+_UNPARSABLE_CODE = re.compile(r"Parse error|\b(?:Syntax|Indentation)Error\b(?!.*JSON)")
+_ABSENT_CODE = re.compile(
+    r"\b(?:Import|ModuleNotFound|Load)Error\b|(?:Class|Interface|Trait) \S+ not found"
+    r"|Failed opening required|Cannot find (?:module|package)|Call to undefined function"
+    r"|\bTemplate(?:NotFound|DoesNotExist)\b"
 )
+_CODE_FILE = re.compile(r"\.(?:php|inc|pyc?|rb|erb|[cm]?js|ts|so|twig|tpl|html)$")
 _QUOTED = re.compile(r"""["']|[a-z]Error: """)
 """What follows may be a visitor's text, which another error repeats."""
 _CONNECTION = re.compile(r"(?i)connect|sock|sql|\bdb\b|database")
@@ -37,8 +49,7 @@ def logged_failure(
     services: Mapping[str, WalkedService],
     system: System,
     inquiry: Inquiry,
-    *,
-    has_failed_visit: bool,
+    visits: FailedVisits | None,
 ) -> LoggedFailure | None:
     """Return an error that a backend keeps logging, or one that shows broken code after a failed visit.
 
@@ -50,7 +61,7 @@ def logged_failure(
         errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
         for error, count in errors[:MAX_ERRORS]:
             is_repeated, is_unloadable = count >= MIN_REPEATS, _is_unloadable(error)
-            if not (is_repeated or (is_unloadable and has_failed_visit)):
+            if not (is_repeated or (is_unloadable and visits is not None)):
                 continue
             verb = "keeps logging" if is_repeated else "logs"
             step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
@@ -58,9 +69,9 @@ def logged_failure(
                 inquiry.steps.append(step)
                 cause = suspected(inquiry.ask(store))
                 return LoggedFailure(cause, is_outage=True) if cause is not None else None
-            changed_s = _unrepaired_s(service, error, lines, system)
-            is_broken = is_unloadable and changed_s is not None and changed_s < NEW_S
-            if is_broken or (is_repeated and changed_s is not None):
+            changes = nearby_changes(service, error, system)
+            is_broken = is_unloadable and _has_broken(changes, error, visits)
+            if (is_broken or is_repeated) and _has_recurred(service, error, lines, changes, system):
                 inquiry.steps.append(step)
                 cause = unproven_cause(service, error, system)
                 return LoggedFailure(cause, is_broken) if cause is not None else None
@@ -90,19 +101,34 @@ def _is_of_other_site(site: Site, service: WalkedService, error: LoggedError) ->
 
 def _is_unloadable(error: LoggedError) -> bool:
     _, _, relayed = error.line.partition("PHP message: ")
-    found = _UNLOADABLE_CODE.search(line := relayed or error.line)
+    line = relayed or error.line
+    found = _UNPARSABLE_CODE.search(line) or _ABSENT_CODE.search(line)
     return found is not None and not _QUOTED.search(line[: found.start()])
 
 
-def _unrepaired_s(
-    service: WalkedService, error: LoggedError, lines: Sequence[LogLine], system: System
-) -> float | None:
-    """Return the age of the service's newest change, or None if the error has not recurred since."""
-    changed_s = min((it.age_s for it in nearby_changes(service, error, system)), default=math.inf)
+def _has_broken(
+    changes: Sequence[ChangedFile], error: LoggedError, visits: FailedVisits | None
+) -> bool:
+    """Check whether a new change explains why code cannot be loaded."""
+    new = [it for it in changes if it.age_s < NEW_S]
+    # A scanner requests scripts that cannot run on their own, and so never worked.
+    is_needed = bool(_UNPARSABLE_CODE.search(error.line)) or bool(visits and visits.has_worked)
+    return any(it.is_missing or (is_needed and _CODE_FILE.search(it.path)) for it in new)
+
+
+def _has_recurred(
+    service: WalkedService,
+    error: LoggedError,
+    lines: Sequence[LogLine],
+    changes: Sequence[ChangedFile],
+    system: System,
+) -> bool:
+    """Check whether an error was logged after the newest change, which may have repaired it."""
+    changed_s = min((it.age_s for it in changes), default=math.inf)
     # A crash loop logs its error until the moment of the repair. A pool of scripts has none.
     started_s = RECENT_S if service.directories else system.uptime_s(service.name)
     since = _errors(lines, min(RECENT_S, started_s, changed_s + TIMESTAMP_SLACK_S))
-    return changed_s if any(it.key == error.key for it, _ in since) else None
+    return any(it.key == error.key for it, _ in since)
 
 
 def _stopped_store(error: LoggedError, services: Mapping[str, WalkedService]) -> str:

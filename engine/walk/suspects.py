@@ -18,6 +18,7 @@ _INVALID_CONTENT = re.compile(
 )
 _LIBRARIES = re.compile(r".*?/(?:node_modules|nodejs|(?:site|dist)-packages|gems|vendor|php)(?=/)")
 """The directory of a language's packages. An error in one of them may be due to another."""
+_PROXY_SETTINGS = re.compile(r"^/etc/|\.(?:conf|cfg|htaccess)$")
 _UNREADABLE = (PathProblem.NOT_READ, PathProblem.NOT_ENTERED)
 
 
@@ -57,7 +58,8 @@ def unproven_cause(
 
 def redirect_loop(proxy: str, system: System) -> Cause | None:
     """Return the proxy's settings as the suspect for a redirect loop, if they have just changed."""
-    changed = [it for it in system.changed_files(proxy) if it.age_s < NEW_S]
+    settings = (it for it in system.changed_files(proxy) if _PROXY_SETTINGS.search(it.path))
+    changed = [it for it in settings if it.age_s < NEW_S]
     summary = f"The page redirects to itself. {newest_changes(proxy, changed)}"
     return (
         Cause(False, CheckedObject("service", proxy), summary, services=(proxy,))

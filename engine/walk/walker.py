@@ -71,7 +71,7 @@ def walk_site(
         inquiry.steps.insert(0, Step("visitors → firewall", StepResult.FAILED, rule.object.name))
         state = Availability.DOWN if rule.is_confirmed else Availability.UNKNOWN
         return ended(state, "responds on this server, but is closed to visitors", rule)
-    if found := logged_failure(site, services, system, inquiry, has_failed_visit=bool(visits)):
+    if found := logged_failure(site, services, system, inquiry, visits):
         state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete:

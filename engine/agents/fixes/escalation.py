@@ -86,7 +86,7 @@ def _throws_for_site(window: SlidingWindow, service: ServiceName, now_ms: int) -
     return (
         service in services_of_failing_sites(window, now_ms)
         and any(
-            it.is_site_outage and it.service == service and it.recorded.value == 500
+            it.is_site_outage and it.service == service and it.recorded.value in (200, 500)
             for it in window.checks.critical(now_ms)
         )
         and repeats_exception(window, service, now_ms)

@@ -179,6 +179,9 @@ def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> Res
         why = f"it responds, and answers {own[0].site} with HTTP {own[0].recorded.value}"
         step = f"check the files, permissions and access rules of {own[0].site}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    if all(it.recorded.value == 200 for it in own):
+        why = "it responds, and only the text of the page shows an error"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"read the error on {own[0].site}")
     served = {it.name for it in window.checks.sites.values() if service in (it.proxy, *it.callees)}
     health = window.checks.site_health(now_ms)
     others = served - {it.site for it in down}

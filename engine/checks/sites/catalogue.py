@@ -9,7 +9,7 @@ SITE_DOWN = Check(
     title="A site is down",
     why="Its visitors get an error or no response.",
     condition=(
-        "Critical if its probes have got no response or a server error for 5 s, or a refusal or a redirect loop "
+        "Critical if its probes have got no response, a server error or an error page for 5 s, or a refusal or a redirect loop "
         "for a page that worked before. Information if the site has never worked."
     ),
     unit="",

@@ -4,29 +4,36 @@ import re
 import zlib
 
 MAX_BODY_BYTES, EXAMINED_BYTES = 1 << 20, 8 << 10
-_START = re.compile(
-    rb"(?i)\A\s*<\?php\s|\A\s*(?:<br ?/?>\s*)?(?:<b>)?(?:fatal|parse) error(?:</b>)?: "
-    rb"|<title>\s*(?:error|(?:[\w.-]+ )?(?:setup|fatal|database|internal server|application) error)"
+_FATAL_START = re.compile(rb"\s*(?:<br ?/?>\s*)?(?:<b>)?(?:fatal|parse) error(?:</b>)?: ")
+_HEAD = re.compile(rb"(?s)(?:<!--.*?-->|<script.*?</script>|(?!<(?:!--|script|title|body|svg)).)*")
+"""Everything before a document's own title, which is in no comment, script or picture."""
+_ERROR_TITLE = re.compile(
+    rb"<title>\s*(?:error|(?:[\w.-]+ )?(?:setup|fatal|database|internal server|application) error)"
     rb"\s*</title>"
 )
-_FATAL_END = re.compile(rb"<b>(?:Fatal|Parse) error</b>: [^<]*(?:<b>[^<]*</b>[^<]*){2}<br />\s*\Z")
-_ERROR_DOCUMENT = re.compile(rb"<html[^<]*<head>\s*<title>[\w\\]*(?:Error|Exception): ")
+_FATAL_END = re.compile(rb"<b>(?:fatal|parse) error</b>: [^<]*(?:<b>[^<]*</b>[^<]*){2}<br />\s*\Z")
+_ERROR_DOCUMENT = re.compile(rb"<html[^<]*<head>\s*<title>[\w\\]*(?:error|exception): ")
 
 
-def is_error_page(body: bytes, encoding: str) -> bool:
+def is_error_page(body: bytes, content_type: str, encoding: str) -> bool:
     """Check for a page that is only an error or a script's source code, or that an error has cut off."""
     if encoding.lower() == "gzip":
         try:
             body = zlib.decompressobj(wbits=31).decompress(body, MAX_BODY_BYTES)
         except zlib.error:
             return False
+    body, is_html = body.lower(), content_type.lower().startswith("text/html")
     start, end = body[:EXAMINED_BYTES], body[-EXAMINED_BYTES:]
-    # A later title belongs to a picture or to a script's template.
-    title = start.lower().find(b"</title>")
-    if _START.search(start if title < 0 else start[: title + len(b"</title>")]):
+    if start.lstrip().startswith(b"<?php"):
+        return not is_html or b"</html>" not in end
+    if not is_html:
+        return False
+    head = _HEAD.match(start)
+    if _FATAL_START.match(start) or (head and _ERROR_TITLE.match(start, head.end())):
         return True
-    # An error handler appends its own document to a page that has begun.
-    document = _ERROR_DOCUMENT.search(end)
-    if document is not None and body.count(b"<html") > body.count(b"</html>"):
-        return b"</script>" not in end[document.end() :]
-    return _FATAL_END.search(end) is not None
+    if (found := _ERROR_DOCUMENT.search(end) or _FATAL_END.search(end)) is None:
+        return False
+    # The error must follow the start of the page, and precede its end.
+    before = body[: len(body) - len(end) + found.start()]
+    is_cut_off = b"</title>" in before and b"</html>" not in before
+    return is_cut_off and b"</script>" not in end[found.end() :]

@@ -104,12 +104,15 @@ def site_finding(
         origin += ", where no known service listens" if target.has_no_backend else ""
     elif route is not None and route.directory and result.is_connected:
         origin = f"; {site.proxy} serves it from {route.directory}"
+    options = (
+        "-skL" if result.status == 200 else "-skI"
+    )  # Only an error page's text shows the error.
     return CheckFinding(
         check=SITE_DOWN.id,
         severity=_severity(history, once=once),
         object=CheckedObject("site", site.name),
         summary=f"{site.name} is down (GET {target.path}: {result.detail}{origin}).",
-        next_command=shlex.join(("curl", "-skI", "--connect-to", f"::{site.address}", target.url)),
+        next_command=shlex.join(("curl", options, "--connect-to", f"::{site.address}", target.url)),
         service=backends[0] if len(backends) == 1 else site.proxy,
         affected=tuple(backends) if len(backends) > 1 else (),
         value=result.status,

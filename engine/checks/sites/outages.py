@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckFinding, FindingSeverity
 from engine.checks.sites.history import CONFIRM_MS, ProbeHistory
 
-OWN_STATUSES = frozenset(range(300, 501))
+OWN_STATUSES = frozenset(range(200, 501))
 """The failures that show a running service, as opposed to a proxy that cannot reach it."""
 Failure = tuple[CheckFinding, ProbeHistory]
 

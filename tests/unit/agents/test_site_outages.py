@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.detect.mute_filter import MuteFilter
+from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
@@ -350,3 +351,11 @@ def test_the_failed_visits_of_one_site_are_not_counted_for_the_incident_of_anoth
         it.incident for it in server.submitted if isinstance(it, ImpactMeasured) and it.failed
     }
     assert counted == {server.incidents[0].key}
+
+
+def test_the_text_of_an_error_page_alone_restarts_nothing(server):
+    fail(server, "wiki.test", 200)
+    server.run(30)
+    suspected = Hypothesis(WIKI, FaultKind.ERRORS, 900, ())
+    assert "only the text" in restart_doubt(suspected, server.windows[0], server.now_ms).why
+    assert [it.subject for it in server.incidents] == [WIKI]

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
+from engine.core.codec import Malformed
 from engine.server.machine_walks import run_walks
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Route, Site, SystemMap
@@ -221,8 +222,9 @@ def test_code_that_cannot_be_parsed_is_an_outage_behind_a_working_front_page(hos
 def test_one_failed_visit_shows_code_that_cannot_be_loaded_until_a_file_changes(host):
     (script := host.directory / "page.php").touch()
     host.log.write_text(f'PHP Fatal error:  Class "Cart" not found in {script} on line 9\n')
-    visit = FailedVisits(1, "GET /cart", 500, 5, has_worked=False)
+    visit = FailedVisits(1, "GET /cart", 500, 5)
     assert host.walk().state is Availability.UP
+    assert host.walk(visits=visit._replace(has_worked=False)).state is Availability.UP
     assert host.walk(visits=visit).state is Availability.DOWN
     time.sleep(1.2)  # The repair must be later than the error.
     (host.directory / "Cart.php").touch()
@@ -234,7 +236,7 @@ def logged(services, name, directory=""):
     route = Route("/", RouteKind.UPSTREAM, (), ("app",), directory)
     site, system = Site(name, "proxy", (name,), routes=(route,)), LocalSystem(services, 60)
     inquiry = Inquiry(services, system, Symptom(is_failing=False))
-    return logged_failure(site, services, system, inquiry, has_failed_visit=True)
+    return logged_failure(site, services, system, inquiry, FailedVisits(1, "GET /cart", 500, 5))
 
 
 def test_an_error_of_a_shared_php_pool_belongs_to_one_site(host):
@@ -354,6 +356,9 @@ def test_a_host_name_selects_a_proxy_that_is_not_running():
     services = {"nginx": WalkedService(name="nginx", is_running=False, was_stopped=True)}
     [walk] = run_walks("https://a.test/", services, CheckReport(at_ms=0), ())
     assert walk.summary == "nginx is not running"
+    services["caddy"] = WalkedService(name="caddy")
+    with pytest.raises(Malformed, match="no site"):
+        list(run_walks("typo.test", services, CheckReport(at_ms=0), ()))
 
 
 def test_an_unrelated_failed_service_is_not_blamed_for_a_closed_port(host):

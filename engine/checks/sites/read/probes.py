@@ -106,9 +106,8 @@ def _exchange(
         raise
     except (OSError, HTTPException, ValueError) as error:
         return ProbeResult(failure_reason(error), is_failure=True, is_connected=is_connected)
-    if response.status == HTTPStatus.OK and is_error_page(
-        body, response.headers.get("Content-Encoding", "")
-    ):
+    kind, encoding = (response.headers.get(it, "") for it in ("Content-Type", "Content-Encoding"))
+    if response.status == HTTPStatus.OK and is_error_page(body, kind, encoding):
         return ProbeResult("an error page with HTTP 200", is_failure=True, status=response.status)
     return response
 

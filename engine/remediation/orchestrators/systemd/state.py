@@ -202,7 +202,7 @@ def _exit(shown: Mapping[str, str]) -> str:
         return "out of memory"
     ended = f"{how} {shown.get('ExecMainStatus')}" if how else ""
     if result == "exit-code" and ended == "code 0":
-        return "a command of its unit failed"  # For example, that of ExecStartPost.
+        return "a failed command of its unit"  # For example, that of ExecStartPost.
     more = _GAVE_UP.get(result, "" if ended or result == "success" else result)
     return ", ".join(it for it in (ended, more) if it) or "stopped"
 

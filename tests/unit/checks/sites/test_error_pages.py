@@ -6,6 +6,8 @@ import pytest
 
 from engine.checks.sites.error_pages import is_error_page
 
+HTML = "text/html; charset=utf-8"
+
 
 @pytest.mark.parametrize(
     ("body", "expected"),
@@ -24,10 +26,26 @@ from engine.checks.sites.error_pages import is_error_page
         (b"<title>Shop</title><svg><title>Error</title></svg>", False),
         (b"<title>Blog</title><pre><?php echo 1; Fatal error: x</pre>", False),
         (b'<?xml version="1.0"?><feed/>', False),
+        (b"<body><svg><title>Error</title></svg>", False),
+        (
+            b"<!-- <title>Error</title> --><script>'<title>Error</title>'</script><title>A</title>",
+            False,
+        ),
+        (
+            b"<title>A</title></html><b>Fatal error</b>:  x in <b>/a</b> on line <b>3</b><br />",
+            False,
+        ),
+        (b"<?php // header ?><html></html>", False),
+        (b"<html><head><title>TypeError: explained</title>", False),
         (b"", False),
     ],
 )
 def test_only_a_page_that_is_nothing_but_an_error_counts(body, expected):
-    assert is_error_page(body, "") is expected
-    assert is_error_page(gzip.compress(body), "gzip") is expected
-    assert not is_error_page(body, "gzip")
+    assert is_error_page(body, HTML, "") is expected
+    assert is_error_page(gzip.compress(body), HTML, "gzip") is expected
+    assert not is_error_page(body, HTML, "gzip")
+
+
+def test_a_title_in_a_feed_is_no_error_page():
+    assert not is_error_page(b"<rss><title>Error</title>", "application/rss+xml", "")
+    assert is_error_page(b"<?php\nrequire 'x';", "application/octet-stream", "")

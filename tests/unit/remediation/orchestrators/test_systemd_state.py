@@ -64,7 +64,7 @@ def test_a_process_instance_is_identified_by_its_invocation_id() -> None:
         ({}, "code 7", False),
         ({"ExecMainCode=1": "ExecMainCode=2", "Status=7": "Status=11"}, "signal 11", False),
         ({"Result=exit-code": "Result=oom-kill"}, "out of memory", False),
-        ({"Status=7": "Status=0"}, "a command of its unit failed", False),
+        ({"Status=7": "Status=0"}, "a failed command of its unit", False),
         (
             {"Result=exit-code": "Result=start-limit-hit"},
             "code 7, started too often, so systemd gave up",
