@@ -44,6 +44,7 @@ from engine.server.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability
 from engine.walk.model import Walk, WalkedService
+from engine.walk.read.managers import failed_managers
 
 WALKS_TIMEOUT_S = 60.0
 """The limit for all walks, because a test of a path on a dead network mount never returns."""
@@ -112,7 +113,7 @@ async def inspect_machine(
     walked = [_walked(it, by_name.get(it.name), states.get(it.name)) for it in services]
 
     def walk() -> Iterator[Walk]:
-        known, requests = walk_inputs(walked, report, scheduler.collectors)
+        known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         yield from run_walks(target, known, report, config.site, requests)
 
     walks, unfinished = await _finished_walks(walk())

@@ -40,7 +40,6 @@ def described(
         unit="" if "user" in table else unit,
         user_unit=unit if "user" in table else "",
         user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
-        manager_unit=f"pm2-{table.get('user')}.service" if table.get("type") == "pm2" else "",
         is_container=table.get("type") in ("docker", "compose"),
         containers=target.containers or tuple(filter(None, [table.get("container", "")])),
         log_files=files,

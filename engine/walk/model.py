@@ -83,8 +83,6 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """Its unit in the machine's own systemd."""
     user_unit: str = ""
     """Its unit in the systemd of ``user``."""
-    manager_unit: str = ""
-    """The unit of the process manager that starts it, such as PM2."""
     user: str = ""
     """The account that it runs as, if a manager other than systemd states that."""
     is_container: bool = False

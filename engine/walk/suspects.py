@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites.targets import PageTarget
 from engine.walk.errors import LoggedError, quoted
 from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, WalkedService
 from engine.walk.paths import path_cause
@@ -66,6 +67,21 @@ def redirect_loop(proxy: str, system: System) -> Cause | None:
         if changed
         else None
     )
+
+
+def unfinished_index(page: PageTarget, system: System) -> Cause | None:
+    """Return a static page's file as the suspect, if it has just changed and is served incomplete."""
+    proxy, route = page.site.proxy, page.route
+    if route is None or route.upstreams or not route.directory or page.path != "/":
+        return None
+    file = system.test_path(proxy, posixpath.join(route.directory, "index.html"), writes=False)
+    if file is None or file.problem or file.age_s >= NEW_S:
+        return None
+    if not system.request(page).result.is_unfinished:
+        return None
+    summary = f"{file.path} ({file.attributes}) ends in the middle of its HTML."
+    command = shlex.join(("tail", "-c", "200", file.path))
+    return Cause(False, CheckedObject("path", file.path), summary, command, (proxy,))
 
 
 def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -> Cause | None:

@@ -23,7 +23,7 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
-from engine.walk.suspects import lost_index, redirect_loop, suspected
+from engine.walk.suspects import lost_index, redirect_loop, suspected, unfinished_index
 
 _GATEWAY_ERRORS, _TIMEOUTS = (502, 503, 504), (0, ABANDONED, 504)
 LOG_SLACK_S = 3.0
@@ -74,6 +74,8 @@ def walk_site(
     if found := logged_failure(site, services, system, inquiry, visits):
         state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
+    if result.is_complete and (file := unfinished_index(page, system)):
+        return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
     if result.is_complete:
         return ended(Availability.UP, f"is up ({what})", cause)
     how = "refuses an anonymous request" if result.status in (401, 403) else "serves no page"

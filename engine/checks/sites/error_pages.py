@@ -15,14 +15,27 @@ _FATAL_END = re.compile(rb"<b>(?:fatal|parse) error</b>: [^<]*(?:<b>[^<]*</b>[^<
 _ERROR_DOCUMENT = re.compile(rb"<html[^<]*<head>\s*<title>[\w\\]*(?:error|exception): ")
 
 
-def is_error_page(body: bytes, content_type: str, encoding: str) -> bool:
-    """Check for a page that is only an error or a script's source code, or that an error has cut off."""
-    if encoding.lower() == "gzip":
-        try:
-            body = zlib.decompressobj(wbits=31).decompress(body, MAX_BODY_BYTES)
-        except zlib.error:
-            return False
-    body, is_html = body.lower(), content_type.lower().startswith("text/html")
+def page_text(body: bytes, encoding: str) -> bytes:
+    """Return a response's body without compression and in lower case, or nothing if it is invalid."""
+    try:
+        is_packed = encoding.lower() == "gzip"
+        return (
+            zlib.decompressobj(wbits=31).decompress(body, MAX_BODY_BYTES) if is_packed else body
+        ).lower()
+    except zlib.error:
+        return b""
+
+
+def is_unfinished(body: bytes) -> bool:
+    """Check whether the ``page_text`` of an HTML document stops before its end, and not after a tag."""
+    is_document = body.lstrip().startswith((b"<!doctype html", b"<html")) and b"<html" in body
+    has_end = b"</html>" in body or b"</body>" in body or body.rstrip().endswith(b">")
+    return is_document and not has_end and len(body) < MAX_BODY_BYTES
+
+
+def is_error_page(body: bytes, content_type: str) -> bool:
+    """Check for a ``page_text`` that is only an error or source code, or that an error has cut off."""
+    is_html = content_type.lower().startswith("text/html")
     start, end = body[:EXAMINED_BYTES], body[-EXAMINED_BYTES:]
     if start.lstrip().startswith(b"<?php"):
         return not is_html or b"</html>" not in end

@@ -30,6 +30,8 @@ class ProbeResult(NamedTuple):
     is_connected: bool = True
     status: int = 0
     latency_ms: int = 0
+    is_unfinished: bool = False
+    """Whether the HTML stops before its end. A minified page may do so on purpose."""
 
 
 class ProbeHistory(msgspec.Struct, omit_defaults=True):

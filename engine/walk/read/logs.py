@@ -235,19 +235,11 @@ class ServiceLogs:
         return self._recent.get(name, [])
 
     def _start_error(self, service: WalkedService) -> list[str]:
-        """Return why Docker or a process manager could not start a service, whose own output is older."""
-        if service.pids:
+        """Return why Docker could not start a container, whose own output is then older."""
+        if service.pids or not (service.containers and self._has_docker):
             return []
-        if service.containers and self._has_docker:
-            argv = ("docker", "inspect", "--format={{.State.Error}}", "--", service.containers[0])
-            return tool_output(*argv).strip().splitlines()
-        shown = ("systemctl", "show", "--property=Result,InvocationID", "--", service.manager_unit)
-        is_manager_down = service.manager_unit and service.exit.endswith(" is not running")
-        rows = tool_output(*shown).split() if is_manager_down else []
-        unit = {name: value for name, _, value in (it.partition("=") for it in rows)}
-        if unit.get("Result", "success") == "success":
-            return []
-        return [it.text for it in _journal([f"_SYSTEMD_INVOCATION_ID={unit.get('InvocationID')}"])]
+        argv = ("docker", "inspect", "--format={{.State.Error}}", "--", service.containers[0])
+        return tool_output(*argv).strip().splitlines()
 
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
         """Return the output of a service's last start, and the last lines of its files."""

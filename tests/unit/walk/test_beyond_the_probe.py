@@ -27,6 +27,7 @@ from engine.walk.model import FailedVisits, WalkedService
 from engine.walk.printing import walk_lines, without_quotes
 from engine.walk.read.changes import changed_files
 from engine.walk.read.holders import awaited_lock
+from engine.walk.read.managers import failed_managers
 from engine.walk.read.system import LocalSystem
 from engine.walk.visits import failed_visits
 from engine.walk.walker import walk_service, walk_site
@@ -374,3 +375,30 @@ def test_an_unrelated_failed_service_is_not_blamed_for_a_closed_port(host):
     assert inquiry.connect("app", host.upstream)
     summary = inquiry.why_unreachable("app", host.upstream).summary
     assert summary == f"Nothing listens on {host.upstream.path}. Not running: sync."
+
+
+def test_a_static_page_that_was_just_cut_off_is_an_outage(host, monkeypatch):
+    (index := host.directory / "index.html").touch()
+    route = Route("/", RouteKind.FILES, directory=str(host.directory))
+    site = Site("a.test", "proxy", (), Address(*host.proxy.server_address), routes=(route,))
+    services = {"proxy": WalkedService(name="proxy", pids=(host.pid,))}
+
+    def walk(body):
+        host.body = body
+        return walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
+
+    assert walk(b"<html><p>We build</p></html>").state is Availability.UP
+    assert walk(b"<html><p>We bu").cause.object.name == str(index)
+    monkeypatch.setattr("engine.walk.suspects.NEW_S", 0)
+    assert walk(b"<html><p>We bu").state is Availability.UP
+
+
+def test_a_failed_process_manager_is_a_service_of_the_walk(monkeypatch):
+    shown = (
+        "Result=exit-code\nId=docker.service\nActiveState=failed\n\n"
+        "Result=success\nId=containerd.service\nActiveState=activating\n\n"
+        "Result=protocol\nId=pm2-deploy.service\nActiveState=activating\n"
+    )
+    monkeypatch.setattr("engine.walk.read.managers.tool_output", lambda *_: shown)
+    found = [(it.name, it.exit) for it in failed_managers()]
+    assert found == [("docker", "exit-code"), ("pm2-deploy", "protocol")]

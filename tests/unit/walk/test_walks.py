@@ -33,7 +33,7 @@ class Machine:
 
     def __init__(self, directory, pid):
         self.directory, self.pid, self.status, self.error = directory, pid, 500, ""
-        self.log, self.calls, machine = directory / "app.log", (), self
+        self.log, self.calls, self.body, machine = directory / "app.log", (), b"", self
         self.log.write_text("OSError: an old error: No such file or directory: '/old'\n")
 
         class Handler(BaseHTTPRequestHandler):
@@ -42,6 +42,7 @@ class Machine:
                     print(machine.error, file=log)
                 self.send_response(machine.status)
                 self.end_headers()
+                self.wfile.write(machine.body)
 
             def log_message(self, *_):
                 pass

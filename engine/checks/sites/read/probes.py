@@ -8,7 +8,7 @@ from http.client import HTTPException, HTTPResponse
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
 from engine.checks.datastores.read.sockets import Endpoint, open_socket
-from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page
+from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page, is_unfinished, page_text
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
 from engine.checks.synthetic.flows import USER_AGENT
@@ -40,18 +40,19 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
     deadline_s, has_cookies = began_s + timeout_s, False
     while True:
         visited.append(url)
-        response = _exchange(target.site, url, network_pid, deadline_s)
-        if isinstance(response, ProbeResult):
+        answer = _exchange(target.site, url, network_pid, deadline_s)
+        if isinstance(answer, ProbeResult):
             is_late = time.monotonic() >= deadline_s
-            return (
-                response._replace(detail=f"no response in {timeout_s:g} s") if is_late else response
-            )
+            return answer._replace(detail=f"no response in {timeout_s:g} s") if is_late else answer
+        response, text = answer
         has_cookies |= "Set-Cookie" in response.headers
         following = _redirect(response, url, target.site)
         if following is None or following in visited or len(visited) > MAX_REDIRECTS:
             break
         url = following
     status, is_loop = response.status, following in visited and not has_cookies
+    if status == HTTPStatus.OK and is_error_page(text, response.headers.get("Content-Type", "")):
+        return ProbeResult("an error page with HTTP 200", is_failure=True, status=status)
     return ProbeResult(
         REDIRECT_LOOP if is_loop else f"HTTP {status}",
         is_failure=status >= 500 and status != 501,
@@ -59,6 +60,7 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
         is_missing=is_loop or status in (400, 403, 404, 421),
         status=status,
         latency_ms=round(1_000 * (time.monotonic() - began_s)),
+        is_unfinished=is_unfinished(text),
     )
 
 
@@ -74,8 +76,8 @@ def _redirect(response: HTTPResponse, url: SplitResult, site: Site) -> SplitResu
 
 def _exchange(
     site: Site, url: SplitResult, network_pid: int, deadline_s: float
-) -> HTTPResponse | ProbeResult:
-    """Send one GET request, and return the response or the failure."""
+) -> tuple[HTTPResponse, bytes] | ProbeResult:
+    """Send one GET request, and return the response with its text, or the failure."""
     path = quote((url.path or "/") + (f"?{url.query}" if url.query else ""), URL_CHARACTERS)
     # A site that demands HTTPS but serves only HTTP is behind a CDN, which sends this header.
     forwarded = "X-Forwarded-Proto: https\r\n" if url.scheme == "https" and not site.is_tls else ""
@@ -106,10 +108,7 @@ def _exchange(
         raise
     except (OSError, HTTPException, ValueError) as error:
         return ProbeResult(failure_reason(error), is_failure=True, is_connected=is_connected)
-    kind, encoding = (response.headers.get(it, "") for it in ("Content-Type", "Content-Encoding"))
-    if response.status == HTTPStatus.OK and is_error_page(body, kind, encoding):
-        return ProbeResult("an error page with HTTP 200", is_failure=True, status=response.status)
-    return response
+    return response, page_text(body, response.headers.get("Content-Encoding", ""))
 
 
 def probe_port(

@@ -4,7 +4,7 @@ import gzip
 
 import pytest
 
-from engine.checks.sites.error_pages import is_error_page
+from engine.checks.sites.error_pages import is_error_page, is_unfinished, page_text
 
 HTML = "text/html; charset=utf-8"
 
@@ -41,11 +41,17 @@ HTML = "text/html; charset=utf-8"
     ],
 )
 def test_only_a_page_that_is_nothing_but_an_error_counts(body, expected):
-    assert is_error_page(body, HTML, "") is expected
-    assert is_error_page(gzip.compress(body), HTML, "gzip") is expected
-    assert not is_error_page(body, HTML, "gzip")
+    assert is_error_page(page_text(body, ""), HTML) is expected
+    assert is_error_page(page_text(gzip.compress(body), "gzip"), HTML) is expected
+    assert not is_error_page(page_text(body, "gzip"), HTML)
 
 
 def test_a_title_in_a_feed_is_no_error_page():
-    assert not is_error_page(b"<rss><title>Error</title>", "application/rss+xml", "")
-    assert is_error_page(b"<?php\nrequire 'x';", "application/octet-stream", "")
+    assert not is_error_page(b"<rss><title>error</title>", "application/rss+xml")
+    assert is_error_page(b"<?php\nrequire 'x';", "application/octet-stream")
+
+
+def test_only_a_document_that_stops_in_its_text_is_unfinished():
+    page = b"<!doctype html><html><title>a</title><body><p>some text</p></body></html>\n"
+    assert is_unfinished(page[:50])
+    assert not any(map(is_unfinished, (page, page[:43], page + b"served in 2 ms", b"plain text")))
