@@ -27,7 +27,7 @@ MAX_FILE_BYTES = 8 << 20
 """A broken file's content is kept in memory until the fault is undone."""
 PORT_SHIFT = 10_000
 FLEET_MARK = b"container=reference-fleet"
-OWN_MOUNTS = ("/run", "/var/lib/postgresql", "/var/lib/mysql")
+OWN_MOUNTS = ("/run", "/var/log", "/var/lib/postgresql", "/var/lib/mysql")
 INFRASTRUCTURE = ("systemd-", "dbus", "init.scope", "user@", "incident-commander")
 
 
