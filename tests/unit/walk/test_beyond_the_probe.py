@@ -388,9 +388,9 @@ def test_a_static_page_that_was_just_cut_off_is_an_outage(host, monkeypatch):
         return walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
 
     assert walk(b"<html><p>We build</p></html>").state is Availability.UP
-    assert walk(b"<html><p>We bu").cause.object.name == str(index)
+    assert walk(b"<html><p>We").cause.object.name == str(index)
     monkeypatch.setattr("engine.walk.suspects.NEW_S", 0)
-    assert walk(b"<html><p>We bu").state is Availability.UP
+    assert walk(b"<html><p>We").state is Availability.UP
 
 
 def test_a_failed_process_manager_is_a_service_of_the_walk(monkeypatch):
