@@ -65,7 +65,7 @@ def logged_failure(
                 continue
             verb = "keeps logging" if is_repeated else "logs"
             step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
-            if store := _stopped_store(error, services):
+            if not is_unloadable and (store := _stopped_store(error, services)):
                 inquiry.steps.append(step)
                 cause = suspected(inquiry.ask(store))
                 return LoggedFailure(cause, is_outage=True) if cause is not None else None

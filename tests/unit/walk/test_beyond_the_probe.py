@@ -330,6 +330,7 @@ def test_another_port_in_the_log_is_not_confirmed_as_taken(host, text):
     ("error", "is_outage"),
     [
         ("FileNotFoundError: No such file or directory: 'avatar.png'", False),
+        ("Error: Cannot find module 'mysql2'", False),
         ("DB Error: SQLSTATE[HY000] [2002] No such file or directory", True),
     ],
 )
