@@ -159,6 +159,7 @@ RELEASED = (
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=1),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=2),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES), revision=2),
+    Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES), revision=3),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

@@ -1,0 +1,108 @@
+"""Groups the entries of a fleet into services with instances. No I/O.
+
+The manifest has one entry for each copy of an application, such as ``shop`` and ``shop-app2``, and
+the ledger refers to those entries. The order of joining decides which of them has the plain name, so
+the names that people read and type are derived here, and are the same in any order.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from engine.consensus.cluster.fleet_manifest import MAX_CACHED_MANIFESTS, Manifest, ServiceSpec
+from engine.core.types import ServiceName
+
+SEVERAL_HOSTS_SINCE = (5, 3)
+"""The format from which instances share their trust, and calls between nodes are learned."""
+ENGINE_NODE = "engine"
+"""The name under which people see the engine's own machine, whose ``place`` is empty."""
+
+
+class _Index(NamedTuple):
+    fleet: Manifest
+    namesakes: Mapping[str, tuple[ServiceSpec, ...]]
+    instances: Mapping[str, tuple[ServiceSpec, ...]]
+
+
+_indexes: dict[int, _Index] = {}
+
+
+def service_name(fleet: Manifest, entry: str) -> str:
+    """Return the name that the namesakes of ``entry`` share, such as ``shop`` for ``shop-app2``."""
+    namesakes = _index(fleet).namesakes.get(entry, ())
+    return _plain_name(namesakes[0]) if len(namesakes) > 1 else entry
+
+
+def namesakes_of(fleet: Manifest, entry: str) -> tuple[ServiceSpec, ...]:
+    """Return ``entry`` and the entries that have the same name on other nodes, ordered by node."""
+    return _index(fleet).namesakes.get(entry, ())
+
+
+def instances_of(fleet: Manifest, entry: str) -> tuple[ServiceSpec, ...]:
+    """Return ``entry`` and the entries that can replace it, ordered by node.
+
+    They are namesakes with the same resource settings, such as the unit and the release link.
+    Data stores and jobs have no other instances, and neither has a proxy in front of its namesakes.
+    """
+    return _index(fleet).instances.get(entry, ())
+
+
+def siblings_of(fleet: Manifest, entry: str) -> tuple[ServiceName, ...]:
+    """Return the other instances of the service to which ``entry`` belongs."""
+    return tuple(it.name for it in instances_of(fleet, entry) if it.name != entry)
+
+
+def label_of(fleet: Manifest, entry: str) -> str:
+    """Return ``shop on app1`` for an entry that has namesakes, and otherwise the entry's name."""
+    namesakes = namesakes_of(fleet, entry)
+    if len(namesakes) < 2:
+        return entry
+    own = next(it for it in namesakes if it.name == entry)
+    return f"{_plain_name(own)} on {own.place or ENGINE_NODE}"
+
+
+def entry_named(fleet: Manifest, name: str) -> ServiceSpec | None:
+    """Return the entry that has this name, or that ``SERVICE-NODE`` or ``SERVICE@NODE`` stands for."""
+    found = (
+        it
+        for it in fleet.service
+        for mark in "-@"
+        if name == f"{_plain_name(it)}{mark}{it.place or ENGINE_NODE}"
+    )
+    return fleet.spec(name) or next(found, None)
+
+
+def _plain_name(spec: ServiceSpec) -> str:
+    return spec.name.removesuffix(f"-{spec.place}") if spec.place else spec.name
+
+
+def _index(fleet: Manifest) -> _Index:
+    kept = _indexes.get(id(fleet))
+    if kept is None or kept.fleet is not fleet:
+        if len(_indexes) >= MAX_CACHED_MANIFESTS:
+            _indexes.clear()
+        kept = _indexes[id(fleet)] = _build_index(fleet)
+    return kept
+
+
+def _build_index(fleet: Manifest) -> _Index:
+    by_name: dict[str, list[ServiceSpec]] = defaultdict(list)
+    for spec in sorted(fleet.service, key=lambda it: (it.place, it.name)):
+        by_name[_plain_name(spec)].append(spec)
+    calls = {(it.caller, it.callee) for it in fleet.call if it.known_by != "guess"}
+    namesakes, instances = (
+        dict[str, tuple[ServiceSpec, ...]](),
+        dict[str, tuple[ServiceSpec, ...]](),
+    )
+    for specs in map(tuple, by_name.values()):
+        alike: dict[tuple[str, str], list[ServiceSpec]] = defaultdict(list)
+        for it in specs:
+            is_in_front = any(
+                (it.name, to.name) in calls and (to.name, it.name) not in calls for to in specs
+            )
+            is_alone = it.stateful or it.job or it.kind != "http" or is_in_front or not it.bound
+            alike[it.name if is_alone else "", it.bound].append(it)
+            namesakes[it.name] = specs
+        for group in map(tuple, alike.values()):
+            instances |= dict.fromkeys((it.name for it in group), group)
+    return _Index(fleet, namesakes, instances)
