@@ -46,7 +46,8 @@ class PlanningSchedule(IdleSchedule):
                     self._statuses |= statuses
                     self.wake(now_ms, ATTENTION_MS)
             case ChecksObservation():
-                if seen.report.findings or seen.report.traffic:
+                report = seen.report
+                if report.findings or report.traffic or any(it.failing_ms for it in report.paths):
                     self.wake(now_ms)
             case ChangesObservation():
                 self.wake(now_ms)

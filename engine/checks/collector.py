@@ -12,9 +12,11 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.reachability import PathProbe
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
+from engine.topology.peers import Peers
 
 
 class CheckUnavailableError(Exception):
@@ -79,6 +81,7 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     system_map: SystemMap = SystemMap()
     event_marker: int = 0
     """A number that differs after a change, a new exception or the start of an incident."""
+    peers: Peers = Peers()
 
     def service(self, name: str) -> ServiceTarget | None:
         """Return the service with this name, or None if it does not run on this machine."""
@@ -110,6 +113,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     externals: tuple[ExternalHealth, ...] = ()
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
+    paths: tuple[PathProbe, ...] = ()
 
 
 class Collector(ABC):

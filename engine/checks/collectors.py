@@ -7,6 +7,7 @@ from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
 from engine.checks.mapping.collectors import MapCollector
+from engine.checks.network.collectors import NetworkCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
@@ -39,4 +40,5 @@ def machine_collectors(
     if services and config.map:
         yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings))
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
+        yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs

@@ -5,6 +5,7 @@ from enum import IntEnum, StrEnum
 import msgspec
 
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
+from engine.checks.reachability import PathProbe
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
@@ -69,6 +70,8 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     """
     is_reproduced: bool = False
     """Whether a test has reproduced the failure, so that it is no side effect of another finding."""
+    opens_after_ms: int = 0
+    """How long a critical finding must last before it opens an incident by itself."""
 
 
 class CheckedObject(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -228,6 +231,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     externals: tuple[ExternalHealth, ...] = ()
     walked_ms: int | None = None
     """When the last finished walk began. None if this machine runs no walks."""
+    paths: tuple[PathProbe, ...] = ()
+    """This machine's probes of the other machines."""
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from engine.checks.datastores.catalogue import CHECKS as DATASTORE_CHECKS
 from engine.checks.host.catalogue import CHECKS as HOST_CHECKS
 from engine.checks.model import Check
+from engine.checks.network.catalogue import CHECKS as NETWORK_CHECKS
 from engine.checks.sites.catalogue import CHECKS as SITE_CHECKS
 from engine.checks.synthetic.catalogue import CHECKS as SYNTHETIC_CHECKS
 from engine.checks.traffic.catalogue import CHECKS as TRAFFIC_CHECKS
@@ -14,6 +15,7 @@ GROUPS: Mapping[str, tuple[Check, ...]] = {
     "Real traffic": TRAFFIC_CHECKS,
     "Synthetic checks": SYNTHETIC_CHECKS,
     "Host and containers": HOST_CHECKS,
+    "Other hosts and the network": NETWORK_CHECKS,
     "Data stores": DATASTORE_CHECKS,
 }
 """The checks under each heading of the reference page."""

@@ -19,6 +19,7 @@ from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.topology.model import SystemMap
+from engine.topology.peers import Peers
 
 DEEP_FOR_S = 10.0
 """How long deep collection continues after it was last requested."""
@@ -68,6 +69,8 @@ class CheckScheduler:
         """Returns what the change log knows about a service's files. Collectors call it in their threads."""
         self.changes: Callable[[], Hashable] = tuple
         """Returns a value that differs after the change log has recorded a change."""
+        self.peers: Callable[[], Peers] = Peers
+        """Returns what the fleet's other machines have announced."""
         self._probe_requests = 0
         self._has_first_run = asyncio.Event()
         self.on_change: Callable[[], None] = lambda: None
@@ -192,6 +195,7 @@ class CheckScheduler:
             files_of=self.files_of,
             system_map=self._builder.system_map or SystemMap(),
             event_marker=hash((self._probe_requests, self.changes())),
+            peers=self.peers(),
         )
         self._running.add(collector.name)
 
@@ -229,6 +233,7 @@ class CheckScheduler:
         state = (
             {(it.identity, it.severity) for it in report.findings if it.severity},
             report.walked_ms,
+            {(it.address, it.outcome) for it in report.paths},
         )
         if state != self._state:
             self._state = state

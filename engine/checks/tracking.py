@@ -19,6 +19,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.reachability import PathProbe
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
@@ -53,6 +54,7 @@ class _CollectorState:
     externals: tuple[ExternalHealth, ...] = ()
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
+    paths: tuple[PathProbe, ...] = ()
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -94,7 +96,7 @@ class ReportBuilder:
         self.system_map = result.system_map or self.system_map
         state.sites, state.externals = result.sites, result.externals
         state.chains = tuple(replace(it, lines=_limited(it.lines)) for it in result.chains)
-        state.walked_ms = result.walked_ms
+        state.walked_ms, state.paths = result.walked_ms, result.paths
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
@@ -145,6 +147,7 @@ class ReportBuilder:
             sites=tuple(site for it in working for site in it.sites),
             externals=tuple(external for it in working for external in it.externals),
             walked_ms=next((it.walked_ms for it in working if it.walked_ms is not None), None),
+            paths=tuple(path for it in working for path in it.paths),
         )
 
     def _text(self, text: str, kept: str = "") -> str:

@@ -38,7 +38,7 @@ class PeerWait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     address: str
     """An IP address with its port, or ``a Unix socket``."""
     service: str = ""
-    """The monitored service at that address, if it runs on the same machine."""
+    """The monitored service at that address, if there is one."""
     is_connecting: bool = False
     """Whether the server does not even answer connection attempts."""
 

@@ -8,7 +8,9 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from engine.checks.model import Check
+from engine.checks.network.catalogue import PATH_BROKEN
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import FaultKind, ServiceName
 from engine.diagnosis.timing import (
     LAG_MS,
@@ -64,6 +66,8 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
         return shares_machine(finding, reached, manifest)
     if is_backlog:
         return finding.service in reached
+    if finding.check.id == PATH_BROKEN.id:  # Other callers still reach the service.
+        return not reached.isdisjoint(finding.affected)
     return not reached.isdisjoint((finding.service, *finding.affected))
 
 
@@ -77,6 +81,8 @@ def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest
     """Check whether the problem in one finding (``cause``) can have led to that in another (``effect``)."""
     if effect.check.id == cause.check.id or effect.check.is_reproduced:
         return False
+    if cause.is_network and (effect.check.follows or effect.check.fault in EFFECT_KINDS):
+        return not cut_off_by(cause, manifest).isdisjoint((effect.service, *effect.affected))
     is_overload = cause.check.id == OVERLOADED_HOST
     is_plausible = cause.check.id in effect.check.follows or (
         effect.check.fault in EFFECT_KINDS
@@ -89,13 +95,22 @@ def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest
     return is_plausible and is_near
 
 
+def cut_off_by(finding: TrackedFinding, manifest: Manifest) -> frozenset[ServiceName]:
+    """Return the services of a dead host, or the callers behind a broken path, with all their callers."""
+    return frozenset(finding.affected).union(*map(manifest.callers_of, finding.affected))
+
+
 def is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manifest) -> bool:
     """Check whether two findings show the same kind of fault in the same location.
 
     An example is two findings about blocking database sessions.
     """
     kinds = {it.check.cause or it.check.id for it in (one, other)}
-    return len(kinds) == 1 and location_of(one, manifest) == location_of(other, manifest)
+    here, there = location_of(one, manifest), location_of(other, manifest)
+    is_shared = one.recorded.object.kind == "external" and (
+        one.recorded.object.name == other.recorded.object.name
+    )
+    return len(kinds) == 1 and (here == there or is_shared or there in siblings_of(manifest, here))
 
 
 def may_be_effect(finding: TrackedFinding) -> bool:

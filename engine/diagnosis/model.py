@@ -100,6 +100,7 @@ class WaitReason(StrEnum):
     READINGS = "readings"
     STARTUP = "startup"
     WALK = "walk"
+    REACHABILITY = "reachability"
 
 
 WAIT_TEXTS = {
@@ -114,11 +115,12 @@ WAIT_TEXTS = {
     WaitReason.READINGS: "readings that may justify a safer fix are due",
     WaitReason.STARTUP: "the suspect is starting or is being deployed",
     WaitReason.WALK: "the walk along the failing request has not ended",
+    WaitReason.REACHABILITY: "a host does not answer, and the probes of the others may show why",
 }
 _PAUSING = frozenset(
     {
         *(WaitReason.LOCK_FINDING, WaitReason.CHANGE_VERDICT, WaitReason.CHANGE_REPORT),
-        *(WaitReason.READINGS, WaitReason.STARTUP),
+        *(WaitReason.READINGS, WaitReason.STARTUP, WaitReason.REACHABILITY),
     }
 )
 

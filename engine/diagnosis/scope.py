@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from engine.consensus.cluster.finding_refs import is_site_subject, is_visitors, machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import siblings_of
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
     IncidentStateMachine,
@@ -56,7 +57,9 @@ def scope_of(
 def _own_scope(incident: IncidentLifecycleState, manifest: Manifest) -> IncidentScope:
     causes, suspects = causes_of(incident), _connected(incident, manifest)
     if causes:
-        return IncidentScope(causes, suspects | causes, _with_callers(causes, manifest))
+        # The instances of one service share an incident if they fail at about the same time.
+        alike = causes.union(*(siblings_of(manifest, it) for it in causes))
+        return IncidentScope(causes, suspects | causes, _with_callers(alike, manifest))
     if incident.status in OPERATOR_OWNED_STATUSES:
         # Operators know only the reported symptoms, so a new failure needs its own incident.
         return IncidentScope(

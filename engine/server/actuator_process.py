@@ -26,6 +26,7 @@ from engine.consensus.cluster.bootstrap import (
     wait_s,
 )
 from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
@@ -47,6 +48,7 @@ from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 from engine.server.machine_monitor import MachineMonitor
+from engine.server.peer_exchange import PeerExchange
 from engine.server.workload_discovery import WorkloadDiscovery
 
 MAX_QUEUED_REQUESTS = 64
@@ -131,10 +133,16 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                         _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
                     ):
                         await _serve_bus(
-                            paths, abroad, actuator, signer, ordered, genesis, evidence, changes
+                            *(paths, abroad, actuator, signer, ordered, genesis),
+                            *(evidence, changes, monitor.exchange),
                         )
             # The fleet has changed, so its executors must be reopened.
             _, *known = actuator.constitutions
+
+
+def config_of(actuator: Actuator) -> tuple[Genesis, Manifest]:
+    """Return the newest epoch that ``actuator`` knows, and its fleet."""
+    return actuator.constitutions[-1], actuator.fleet
 
 
 def _epoch_of(actuator: Actuator) -> int:
@@ -177,6 +185,7 @@ async def _serve_bus(
     genesis: Genesis,
     evidence: EvidenceRecorder,
     changes: ChangeSender,
+    peers: PeerExchange,
 ) -> None:
     """Execute the fixes that agents request over the message bus, until the service list changes."""
     if abroad is None:  # An installed actuator starts before the engine.
@@ -195,12 +204,19 @@ async def _serve_bus(
             )
             delivering = tasks.create_task(changes.run(bus, ACTUATOR))
             following = tasks.create_task(_follow_stored_epochs(paths, submitter))
+            config = partial(config_of, actuator)
+            mapping = tasks.create_task(peers.run(bus, ACTUATOR, signer, config))
+            learning = tasks.create_task(
+                peers.record_calls(config, ordered.submit, actuator.is_busy)
+            )
             await run_until_event(
                 actuator.retired, execute_requests(actuator, bus, submitter, sync)
             )
             recording.cancel()
             delivering.cancel()
             following.cancel()
+            mapping.cancel()
+            learning.cancel()
     finally:
         await bus.close()
 

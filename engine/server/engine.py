@@ -98,6 +98,7 @@ from engine.server.live_diagnostics import LiveDiagnostics
 from engine.server.live_telemetry import LiveTelemetrySources
 from engine.server.llm_costs import LlmCostView
 from engine.server.node_monitor import NodeMonitor
+from engine.server.nodes.absences import unexplained
 from engine.server.nodes.bus_access import sync_bus_access
 from engine.server.nodes.engine_reporter import EngineHostReporter
 from engine.server.nodes.enrolment import Enrolment, awaited_key, store_freeze_command
@@ -520,6 +521,7 @@ class Engine:
         self._changes.see(seen)
         if isinstance(seen, ChecksObservation):
             self._findings.see(seen.report)
+            self._findings.add(self._window.checks.network.findings)
 
     def _remember(self, record: MetricPoint | TraceSpan) -> None:
         self._window.remember(record)
@@ -789,7 +791,7 @@ class Engine:
                     ledger=ledger,
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
-                    away=self._places.silent(),
+                    away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
                     warnings=mutes.in_warnings(warnings),
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                 )

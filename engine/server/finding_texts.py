@@ -1,10 +1,11 @@
 """Keeps the texts of the findings that the ledger names only by id."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.model import MAX_FINDINGS, CheckReport, FindingSeverity
+from engine.checks.model import MAX_FINDINGS, CheckFinding, CheckReport, FindingSeverity
 from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.incidents.finding_store import FindingStore, StoredFinding, read_findings
@@ -60,9 +61,13 @@ class FindingTexts:
         self.reports[report.node] = report
         if before is not None and before.findings == report.findings:
             return
-        for finding in report.findings[:MAX_FINDINGS]:
+        self.add((report.node, it) for it in report.findings[:MAX_FINDINGS])
+
+    def add(self, findings: Iterable[tuple[str, CheckFinding]]) -> None:
+        """Record the newest texts of ``findings``, each with the node that it is about."""
+        for node, finding in findings:
             if finding.severity > FindingSeverity.INFO:
-                shown = reported_finding(finding, report.node)
+                shown = reported_finding(finding, node)
                 self.newest.pop(shown.id, None)
                 self.newest[shown.id] = shown
         for key in list(self.newest)[:-MAX_RECENT]:

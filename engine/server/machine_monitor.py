@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from engine.checks.collector import ServiceTarget
 from engine.checks.mapping.collectors import MapCollector
 from engine.checks.runner import CheckScheduler
+from engine.checks.synthetic.collectors import STATE_DIRECTORY
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of, settings_of
@@ -15,8 +16,11 @@ from engine.core.paths import DataPaths
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
+from engine.server.peer_exchange import PeerExchange
 from engine.server.walked_services import monitored_services
+from engine.topology.announcements import announcement_of
 from engine.topology.model import Connection, Omission
+from engine.topology.peers import Announcement
 from engine.topology.references import References, references_in
 from engine.walk.model import WalkedService
 
@@ -31,6 +35,7 @@ class MachineMonitor:
         self._streams: list[AccessLogStream] = []
         self._checks: CheckScheduler | None = None
         self._task: asyncio.Task[None] | None = None
+        self.exchange = PeerExchange(paths.actuator / STATE_DIRECTORY, clock, self._announcement)
 
     @property
     def status(self) -> ReportedFleetStatus:
@@ -53,6 +58,12 @@ class MachineMonitor:
         """Add what discovery has left out to the map."""
         if it := self._map_collector():
             it.left_out = omissions
+
+    def _announcement(self) -> Announcement | None:
+        memory = it.memory if (it := self._map_collector()) else None
+        if memory is None or self._checks is None:
+            return None
+        return announcement_of(memory, {it.service for it in self._checks.report.traffic})
 
     def _is_unused(self, service: str) -> bool:
         references = self.references
@@ -114,6 +125,8 @@ class MachineMonitor:
             targets=self._targets,
             walked=self._walked,
         ) as self._checks:
+            if self._checks is not None:
+                self._checks.peers = lambda: self.exchange.peers
             started.set()
             await asyncio.Event().wait()
 

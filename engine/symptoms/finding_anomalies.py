@@ -38,7 +38,8 @@ def finding_anomalies(
     Requests from before the end of the last incident (``over_ms``) are ignored.
     """
     found = unsuppressed_findings(window, manifest, now_ms, over_ms)
-    opening = (it for it in found if it.check.opens_incident or _has_action(it, manifest))
+    due = (it for it in found if max(0, now_ms - it.onset_ms) >= it.check.opens_after_ms)
+    opening = (it for it in due if it.check.opens_incident or _has_action(it, manifest))
     return [
         Anomaly(signal_of(it, manifest), _bad_permille(it), 0, 1, FINDING_PERMILLE)
         for it in opening

@@ -21,6 +21,8 @@ from engine.checks.model import (
     FindingSeverity,
     SessionTarget,
 )
+from engine.checks.network.catalogue import CHECK_IDS as NETWORK_CHECK_IDS
+from engine.checks.network.verdicts import undecided_services
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import (
@@ -33,6 +35,7 @@ from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
+from engine.telemetry.network_results import NetworkResults
 from engine.telemetry.request_counts import RequestCounts, RequestStep
 from engine.topology.health import SiteHealth
 from engine.topology.model import Site
@@ -87,6 +90,11 @@ class TrackedFinding(NamedTuple):
         return self.check.id == SITE_DOWN.id
 
     @property
+    def is_network(self) -> bool:
+        """Whether a host is down or a network path is broken."""
+        return self.check.id in NETWORK_CHECK_IDS
+
+    @property
     def is_traffic(self) -> bool:
         """Whether an access log or a site's probe shows that users are affected."""
         return self.is_site_outage or (
@@ -120,6 +128,8 @@ class CheckResults:
         self._reports: dict[str, tuple[int, CheckReport]] = {}
         """By node, when the newest report arrived, and that report."""
         self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
+        self.network = NetworkResults()
+        self._of_network: dict[Digest, TrackedFinding] = {}
         self.sites = dict[str, Site]()
         """The sites on the maps of all machines, by name."""
         self.monitored_only: dict[str, set[str]] = {}
@@ -171,7 +181,32 @@ class CheckResults:
         self.site_recovered_ms = kept | dict.fromkeys(ended, at_ms)
         self._findings[node] = current
         self._note_unsaved(report, manifest)
+        if self.network.update(self._reports, manifest, at_ms):
+            self._track_network(at_ms, manifest)
         return self.requests.add(node, report.traffic, at_ms)
+
+    def _track_network(self, at_ms: int, manifest: Manifest) -> None:
+        """Replace the findings about hosts and paths. One ends only when its node reports again."""
+        before, found = self._of_network, dict[Digest, TrackedFinding]()
+        for node, finding in self.network.findings:
+            if not finding.service or manifest.spec(finding.service) is not None:
+                it = self._track(
+                    finding, CheckReport(at_ms=at_ms, node=node), at_ms, manifest, before
+                )
+                found[it.digest] = it
+        nodes = {it.place for it in manifest.service} if before else set[str]()
+        for digest, it in before.items():
+            node = it.recorded.object.node
+            is_silent = node in nodes and self._reports.get(node, (0,))[0] <= it.seen_ms
+            if is_silent and at_ms - it.seen_ms < UNVERIFIED_MS:
+                found.setdefault(digest, it)
+        self._of_network = found
+
+    def undecided_paths(self, now_ms: int) -> set[str]:
+        """Return the services that have just stopped answering a machine, and have no finding yet."""
+        current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
+        decided = (name for it in self._of_network.values() for name in (it.service, *it.affected))
+        return undecided_services(current).difference(decided)
 
     def _note_unsaved(self, report: CheckReport, manifest: Manifest) -> None:
         for service in [it for it in self.unsaved if report.has_cleared(UNSAVED.id, it)]:
@@ -231,7 +266,8 @@ class CheckResults:
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:
         """Return the findings that are current or unverified."""
-        found = (it for findings in self._findings.values() for it in findings.values())
+        groups = (*self._findings.values(), self._of_network)
+        found = (it for findings in groups for it in findings.values())
         return [it for it in found if now_ms - it.seen_ms < UNVERIFIED_MS]
 
     def current(self, now_ms: int) -> list[TrackedFinding]:
@@ -324,7 +360,7 @@ class CheckResults:
             known is not None
             and now_ms - known[0] <= REPORT_STALE_MS
             and known[1].has_cleared(finding.check, finding.service)
-            and finding_digest(finding) not in self._findings[node]
+            and finding_digest(finding) not in (*self._findings[node], *self._of_network)
         )
 
 

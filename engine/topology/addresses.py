@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from engine.core.net.host_names import is_address
+from engine.topology.peers import Peers
 from engine.topology.proxy.model import Address
 from engine.topology.readings import Network, ServiceReading
 
@@ -11,10 +12,13 @@ LOOPBACK_OF_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- co
 
 
 class AddressBook:
-    """An index of the addresses at which the services of one machine accept connections."""
+    """An index of the addresses at which the services of one machine and its peers accept connections."""
 
-    def __init__(self, readings: Iterable[ServiceReading], machine: Network) -> None:
+    def __init__(
+        self, readings: Iterable[ServiceReading], machine: Network, peers: Peers | None = None
+    ) -> None:
         self._machine = machine
+        self.peers = peers or Peers()
         self._networks = dict.fromkeys(machine.addresses, machine)
         self._owners: dict[tuple[int, Address], list[str]] = defaultdict(list)
         self._by_socket: dict[str, list[str]] = defaultdict(list)
@@ -47,7 +51,18 @@ class AddressBook:
         for network, bound in self._bindings(caller, address):
             if (owners := self._owners.get((network.id, bound))) or bound in network.listening:
                 return tuple(dict.fromkeys(owners or ()))
-        return ()
+        return self.peers.services_at(
+            (it.host for it in self.remote(caller, address)), address.port
+        )
+
+    def remote(self, caller: ServiceReading, address: Address) -> tuple[Address, ...]:
+        """Return the IP addresses behind ``address`` at which a service of another machine listens."""
+        if address.path or not self.peers.hosts:
+            return ()
+        hosts = (it for it in _ip_addresses(caller, address.host) if it not in self._networks)
+        return tuple(
+            Address(it, address.port) for it in hosts if self.peers.services_at([it], address.port)
+        )
 
     def is_unmanaged(self, caller: ServiceReading, address: Address) -> bool:
         """Check whether an address that no service has is remote, or has some other listener."""

@@ -19,10 +19,12 @@ from engine.topology.model import (
     Listener,
     Omission,
     Provenance,
+    RemoteUpstream,
     Service,
     Site,
     SystemMap,
 )
+from engine.topology.peers import Endpoint, Peers, is_exposed, is_routable
 from engine.topology.proxy.model import Address
 from engine.topology.readings import Network, ServiceReading
 from engine.topology.sites import outermost, sites_of
@@ -43,6 +45,8 @@ class KnownAddress(msgspec.Struct, frozen=True):
     seen_ms: int
     is_taken_over: bool = False
     """Whether it is a Unix socket on which a process other than ``callees`` listens now."""
+    remote: tuple[Address, ...] = ()
+    """The IP addresses of the ``callees`` that run on other machines."""
 
 
 class MapMemory(msgspec.Struct, frozen=True):
@@ -51,6 +55,8 @@ class MapMemory(msgspec.Struct, frozen=True):
     system_map: SystemMap = SystemMap()
     addresses: dict[str, tuple[KnownAddress, ...]] = {}
     """By calling service."""
+    endpoints: tuple[Endpoint, ...] = ()
+    """Where other machines reach the services. One that is down keeps its last addresses."""
 
 
 def build_map(
@@ -60,11 +66,15 @@ def build_map(
     declared: Sequence[Connection],
     before: MapMemory,
     now_ms: int,
+    peers: Peers | None = None,
 ) -> MapMemory:
-    """Return the map that ``readings`` show, completed from the previous one and from ``declared``."""
+    """Return the map that ``readings`` show, completed from the previous one and from ``declared``.
+
+    An address of one of the ``peers`` leads to its service, and not to an external dependency.
+    """
     earlier = {it.name: it for it in before.system_map.services}
     readings = _with_shared_listeners(readings, earlier)
-    book, names = AddressBook(readings, machine), {it.name for it in readings}
+    book, names = AddressBook(readings, machine, peers), {it.name for it in readings}
     by_name = {it.name: it for it in readings}
     addresses, sites = dict[str, tuple[KnownAddress, ...]](), list[Site]()
     omissions = [
@@ -94,14 +104,56 @@ def build_map(
             Omission(f"{len(sites) - MAX_SITES} sites", f"A machine has at most {MAX_SITES} sites.")
         )
     system_map = SystemMap(
-        hosts=(host,),
+        hosts=(replace(host, addresses=tuple(sorted(filter(is_routable, machine.addresses)))),),
         sites=tuple(sites[:MAX_SITES]),
         services=tuple(_service(it.service, earlier.get(it.name)) for it in readings),
         externals=_externals(addresses),
         connections=_connections(addresses, [it for it in declared if it.caller in names], sites),
         omissions=tuple(omissions),
+        upstreams=tuple(
+            found
+            for it in readings
+            for found in _remote_upstreams(it, addresses[it.name], book.peers, before.system_map)
+        ),
     )
-    return MapMemory(system_map, addresses)
+    return MapMemory(system_map, addresses, _endpoints(readings, machine, before.endpoints))
+
+
+def _endpoints(
+    readings: Sequence[ServiceReading], machine: Network, before: Sequence[Endpoint]
+) -> tuple[Endpoint, ...]:
+    current = {
+        Endpoint(it.name, address)
+        for it in readings
+        for address in (
+            *it.published,
+            *(at.address for at in it.service.listeners if machine in it.networks),
+        )
+        if is_exposed(address)
+    }
+    down = {it.name for it in readings if not it.service.listeners}
+    taken = {it.address for it in current}
+    kept = (it for it in before if it.service in down and it.address not in taken)
+    return tuple(sorted({*current, *kept}))
+
+
+def _remote_upstreams(
+    proxy: ServiceReading, known: Sequence[KnownAddress], peers: Peers, before: SystemMap
+) -> list[RemoteUpstream]:
+    """Return the names under which ``proxy`` can log its servers on other machines."""
+    if _is_unread(proxy):
+        return [it for it in before.upstreams if it.proxy == proxy.name]
+    names: dict[str, str] = {}
+    upstreams = proxy.upstreams
+    for it in (it for it in known if it.remote and it.address in upstreams):
+        for address in it.remote:
+            names |= {
+                str(address): name for name in peers.services_at([address.host], address.port)
+            }
+        if len(it.callees) == 1:
+            labels = (name for name, address in proxy.proxy.named_servers if address == it.address)
+            names |= dict.fromkeys((str(it.address), *labels), it.callees[0])
+    return [RemoteUpstream(proxy.name, name, service) for name, service in sorted(names.items())]
 
 
 def is_external(name: str) -> bool:
@@ -157,7 +209,8 @@ def _known_addresses(
 ) -> list[KnownAddress]:
     """Return what is behind each address that ``caller`` uses or has used."""
     earlier = {it.address: it.callees for it in before}
-    upstreams = caller.upstreams
+    remote = {it.address: it.remote for it in before}
+    upstreams, elsewhere = caller.upstreams, book.peers.node_of
     seen_ms = {
         (it.address, it.provenance): it.seen_ms
         for it in before
@@ -187,17 +240,21 @@ def _known_addresses(
                 for it in services
                 if not it.proxy.hosts
                 and (address in caller.named_sockets or not _shares_settings(caller, it))
-            )
+            ) + tuple(it for it in callees or last if _may_call(caller, it, book.peers))
         elif not callees:
             callees = tuple(
-                it for it in last if it in readings or (not is_current and is_external(it))
+                it
+                for it in last
+                if it in readings or it in elsewhere or (not is_current and is_external(it))
             )
             # Every process is connected to Unix sockets of the operating system.
             is_call = is_current and (address in upstreams or not address.path)
             if not callees and is_call and book.is_unmanaged(caller, address):
                 callees = (external_name(caller, address),)
         if callees:
-            found.append(KnownAddress(address, provenance, callees, at_ms, is_taken_over))
+            is_remote = any(it in elsewhere for it in callees)
+            behind = (book.remote(caller, address) or remote.get(address, ())) if is_remote else ()
+            found.append(KnownAddress(address, provenance, callees, at_ms, is_taken_over, behind))
     # An earlier connection is over if the configuration has stopped naming its service.
     dropped = _configured_callees(before) - _configured_callees(found)
     return [it for it in found if it.seen_ms == now_ms or not dropped.issuperset(it.callees)]
@@ -205,6 +262,15 @@ def _known_addresses(
 
 def _configured_callees(known: Iterable[KnownAddress]) -> set[str]:
     return {name for it in known if it.provenance is Provenance.CONFIGURED for name in it.callees}
+
+
+def _may_call(caller: ServiceReading, callee: str, peers: Peers) -> bool:
+    """Check whether naming a service of another machine shows a call. Instances name each other."""
+    node = peers.node_of.get(callee)
+    if node is None or callee in peers.proxies:
+        return False
+    plain = callee.removesuffix(f"-{node}")
+    return plain not in (caller.name, caller.name.removesuffix(f"-{peers.own}"))
 
 
 def _shares_settings(caller: ServiceReading, callee: ServiceReading) -> bool:

@@ -118,6 +118,17 @@ class Host(MapPart, frozen=True):
 
     name: str
     node: str = ""
+    addresses: tuple[str, ...] = ()
+    """The IP addresses at which other machines may reach it."""
+
+
+class RemoteUpstream(MapPart, frozen=True):
+    """A name in a proxy's log that stands for a service on another machine."""
+
+    proxy: str
+    name: str
+    """``IP:PORT``, ``HOST:PORT``, or HAProxy's ``BACKEND/SERVER``."""
+    service: str
 
 
 class Omission(MapPart, frozen=True):
@@ -137,3 +148,4 @@ class SystemMap(MapPart, frozen=True):
     externals: tuple[ExternalDependency, ...] = ()
     connections: tuple[Connection, ...] = ()
     omissions: tuple[Omission, ...] = ()
+    upstreams: tuple[RemoteUpstream, ...] = ()

@@ -22,6 +22,7 @@ def on_node(system_map: SystemMap, node: str, services: Collection[str]) -> Syst
             if it.name in services
         ),
         connections=tuple(it for it in system_map.connections if it.caller in services),
+        upstreams=tuple(it for it in system_map.upstreams if it.proxy in services),
     )
 
 
@@ -37,4 +38,5 @@ def combined(maps: Iterable[SystemMap]) -> SystemMap:
             {(it.caller, it.callee): it for part in parts for it in part.connections}.values()
         ),
         omissions=tuple(it for part in parts for it in part.omissions),
+        upstreams=tuple(it for part in parts for it in part.upstreams),
     )

@@ -19,6 +19,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
+from engine.diagnosis.direct_causes import cut_off_by
 from engine.diagnosis.scope import (
     IncidentScope,
     is_about_findings,
@@ -93,6 +94,8 @@ class SymptomAttributor:
                 affected = {cause.service, *manifest.callers_of(cause.service)}
                 scope = scope._replace(shows_at=scope.shows_at | affected)
             shared = self._sharing_release(incident, scope)
+            if cause is not None and cause.finding.is_network:
+                shared |= cut_off_by(cause.finding, manifest)
             scope = scope._replace(shows_at=scope.shows_at | shared)
             self.scopes.append(scope)
             # A cause check's finding belongs to an incident by its own rules.

@@ -27,9 +27,11 @@ from engine.core.types import (
 from engine.diagnosis.direct_causes import (
     DirectCause,
     Outage,
+    cut_off_by,
     explains,
     fits,
     may_be_effect,
+    may_follow,
     onset_fits,
     possible_origins,
 )
@@ -259,6 +261,14 @@ class IncidentFindings:
         manifest = self._council.manifest
         return {signal_of(it, manifest) for it in down} - {signal_of(it, manifest) for it in own}
 
+    def _follows(self, finding: TrackedFinding, outage: TrackedFinding) -> bool:
+        """Check whether a dead host or a broken path accounts for ``finding``, however late that shows."""
+        manifest = self._council.manifest
+        is_symptom = not finding.is_cause and finding.service in cut_off_by(outage, manifest)
+        return finding.digest not in self._window.checks.muted and (
+            is_symptom or may_follow(finding, outage, manifest)
+        )
+
     def _belongs(self, finding: TrackedFinding, incident: IncidentLifecycleState) -> bool:
         """Check whether a critical finding is a symptom, the cause or an effect of ``incident``."""
         outage, manifest = self._outages[incident.key], self._council.manifest
@@ -268,6 +278,8 @@ class IncidentFindings:
         if finding.check.id == OVERLOADED_HOST:
             is_cause = cause is not None and cause.finding.digest == finding.digest
             return is_cause and explains(finding, outage, manifest)
+        if cause is not None and cause.finding.is_network and self._follows(finding, cause.finding):
+            return True
         if finding.is_site_outage:
             return finding.digest not in self._window.checks.muted and self._concerns_site(
                 incident, finding

@@ -70,17 +70,20 @@ class MapCollector(Collector):
         began_s, now_ms = time.thread_time(), context.now_ms
         earlier = [self._samples.popleft() for _ in range(len(self._samples))]
         current = SocketSample(context.services)
-        readings, machine = self._reader.read(context.services, current, earlier, now_ms)
+        readings, machine = self._reader.read(
+            context.services, current, earlier, now_ms, has_peers=bool(context.peers.hosts)
+        )
         wanted = {(it.name, callee) for it in context.services for callee in it.calls}
         declared = [it for it in self._declared if (it.caller, it.callee) in wanted]
         before = self._memory or self._file.load()
         self._memory = build_map(
-            readings, machine, Host(os.uname().nodename), declared, before, now_ms
+            readings, machine, Host(os.uname().nodename), declared, before, now_ms, context.peers
         )
         system_map = self._memory.system_map
         calls = [it for it in system_map.connections if not is_external(it.callee)]
-        self._file.save(self._memory, (system_map.sites, calls), now_ms)
-        findings = self._debouncer.apply(external_findings(system_map, self._sockets()), now_ms)
+        self._file.save(self._memory, (system_map.sites, calls, self._memory.endpoints), now_ms)
+        found = external_findings(system_map, self._sockets(), context.peers.node_of)
+        findings = self._debouncer.apply(found, now_ms)
         connected = {to for it in current.sockets.values() for to in it.connected}
         pause_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
         self.deep_interval_s = max(DEEP_INTERVAL_S, pause_s / 10)

@@ -30,16 +30,19 @@ MIN_WAIT_MS = 5_000
 
 
 def external_findings(
-    system_map: SystemMap, sockets: Iterable[ServiceSockets]
+    system_map: SystemMap, sockets: Iterable[ServiceSockets], located: Collection[str] = ()
 ) -> Iterator[CheckFinding]:
-    """Yield a finding for each service that waits for an external dependency."""
+    """Yield a finding for each service that waits for an external dependency.
+
+    ``located`` holds the services of other machines whose addresses are known.
+    """
     names = {str(at): it.name for it in system_map.externals for at in it.addresses}
-    local = {it.name for it in system_map.services}
-    # The address of a service on another node cannot be told from an external one.
+    known = {*(it.name for it in system_map.services), *located}
+    # The address of any other service on a node cannot be told from an external one.
     remote = {
         it.caller
         for it in system_map.connections
-        if not (it.callee in local or is_external(it.callee))
+        if not (it.callee in known or is_external(it.callee))
     }
     for it in sockets:
         wait = it.waits_for

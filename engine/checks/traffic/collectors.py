@@ -169,6 +169,7 @@ class TrafficCollector(Collector):
         self._map = SystemMap()
         self._sites: dict[str, ProxySites] = {}
         self._counted_bin = -1
+        self._counted_elsewhere: Collection[str] = ()
         self._blocks: dict[tuple[str, str], tuple[int, ClientBlock | str]] = {}
         # Any thread may read these two, because they are replaced and never changed.
         self.site_requests: Mapping[str, tuple[int, int]] = {}
@@ -179,11 +180,10 @@ class TrafficCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the new lines of all logs, and return the findings and the running totals."""
         with self._lock:
-            if (context.system_map.sites, context.system_map.services) != (
-                self._map.sites,
-                self._map.services,
-            ):
-                self._map, self._sites = context.system_map, {}
+            new, old = context.system_map, self._map
+            if (new.sites, new.services, new.upstreams) != (old.sites, old.services, old.upstreams):
+                self._map, self._sites = new, {}
+            self._counted_elsewhere = context.peers.counted
             self._update_services(context)
             limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
             for log in self._logs.values():
@@ -631,6 +631,8 @@ class TrafficCollector(Collector):
 
     def _is_entry(self, service: str) -> bool:
         """Check that no proxy with an access log passes requests to ``service``."""
+        if service in self._counted_elsewhere:
+            return False
         for proxy, upstream in self._totals:
             # Without upstreams in its log, a web server may pass requests to any dependency.
             may_pass = (

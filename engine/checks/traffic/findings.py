@@ -335,7 +335,7 @@ def _has_healthy_peer(
         episode = test_of(series).episode
         bad, good = episode.counts() if episode is not None else (0, 1)
         peer = Upstream() if other.startswith(ROUTED) else log.resolve(other)
-        is_same_pool = (
+        is_same_pool = peer.service in own.pool or (
             own.service and peer.service == own.service and len({own.site, peer.site} - {""}) < 2
         )
         if (
@@ -372,6 +372,17 @@ def _is_restart(rise: _Rise, log: LogContext) -> bool:
     )
 
 
+def _failing_services(rise: _Rise, log: LogContext) -> list[str]:
+    """Return the service with the most bad requests, or all members of its pool that fail alike.
+
+    They are sorted by name, because a finding would otherwise move from one to the other.
+    """
+    counts = rise.by(1)
+    worst = log.resolve(counts[0][0])
+    alike = {log.resolve(name).service for name, count in counts if 4 * count >= counts[0][1]}
+    return sorted(alike.intersection(worst.pool)) or [worst.service or log.service]
+
+
 def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckFinding:
     outcomes = rise.outcomes
     clients, others = _affected_clients(rise), outcomes.good_clients - outcomes.bad_clients.keys()
@@ -387,13 +398,15 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
     ]
     if is_one_client:
         details.insert(0, "Only one client is affected.")
+    service, *others_failing = _failing_services(rise, log)
     return CheckFinding(
         check=check.id,
         severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
         object=CheckedObject(rise.object.kind, without_site(rise.object.name)),
         summary=summary,
         next_command=log.command,
-        service=log.resolve(rise.by(1)[0][0]).service or log.service,
+        service=service,
+        affected=tuple(others_failing),
         value=round(1_000 * rise.share),
         limit=min(clients, verified_count(outcomes.bad_clients) if log.is_entry else 1),
         details=tuple(details),

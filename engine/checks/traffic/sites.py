@@ -37,6 +37,18 @@ class ProxySites:
             if route.callees and (service := self._service_of(route))
             for it in route.upstreams
         }
+        pools = {
+            name: route.callees
+            for site in self._sites.values()
+            for route in site.routes
+            for name in route.callees
+            if len(route.callees) > 1
+        }
+        self._upstreams |= {
+            it.name: Upstream(it.service, pool=pools.get(it.service, ()))
+            for it in system_map.upstreams
+            if it.proxy == proxy and (it.service in pools or it.name not in self._upstreams)
+        }
         self._logged: dict[str, str] = {}
         self._service_at = lru_cache(MAX_REMEMBERED)(self._find_service)
 

@@ -38,6 +38,8 @@ class Upstream(msgspec.Struct, frozen=True):
     """Whether ``service`` is merely the only known backend of the proxy."""
     site: str = ""
     """A site that uses the upstream. The upstreams of different sites are not replicas."""
+    pool: tuple[str, ...] = ()
+    """The services on several machines among which the proxy balances these requests."""
 
 
 def resolve_upstream(

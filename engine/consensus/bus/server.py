@@ -225,8 +225,8 @@ def bus_permissions(
             ),
         )
     rights["actuator"] = BusPermissions(
-        ("submit.actuator", "frozen.actuator", "snapshot.actuator", "changes.actuator"),
-        ("ordered.*", "certificate.*", "frozen.*", "snapshots.*", "changelog.*"),
+        tuple(f"{it}.actuator" for it in ("submit", "frozen", "snapshot", "changes", "peers")),
+        ("ordered.*", "certificate.*", "frozen.*", "snapshots.*", "changelog.*", "peers.*"),
     )
     rights["probe"] = BusPermissions(("submit.probe",), ("ordered.*",))
     followed = ("ledger.*", "head.*", "ordered.*")
@@ -266,6 +266,7 @@ def node_permissions(name: str) -> BusPermissions:
             f"node.{name}",
             f"snapshot.{name}",
             f"changes.{name}",
+            f"peers.{name}",
         ),
         (
             "ordered.*",
@@ -277,6 +278,7 @@ def node_permissions(name: str) -> BusPermissions:
             "frozen.*",
             "snapshots.*",
             "changelog.*",
+            "peers.*",
         ),
     )
 

@@ -5,7 +5,8 @@ the head of A's ledger. ``submit.X`` carries X's submissions, and ``ordered.A`` 
 that they were ordered. ``ledger.A`` carries the entries that A executed, and ``fetch.X`` carries
 X's requests for older entries. ``trace.A``, ``status.A`` and ``certificate.A`` carry an agent's
 output for UI clients and the actuator. ``snapshot.X`` carries X's snapshots of evidence, and
-``snapshots.engine`` the engine's requests and receipts for them.
+``snapshots.engine`` the engine's requests and receipts for them. ``peers.X`` carries the addresses
+and calls of X's machine.
 """
 
 import re

@@ -334,6 +334,8 @@ class EpochChanges(PendingEpoch):
     def _objection_to_workloads(self, change: WorkloadsChanged) -> str:
         if is_about_host(change) and not self.catalogue.allows(HostWorkload):
             return self._too_new
+        if not all(self.catalogue.allows(type(it)) for it in change.links):
+            return self._too_new
         if change in self.ordered:
             return "this report already waits for the next epoch"
         if sum(isinstance(it, WorkloadsChanged) for it in self.ordered) >= MAX_REPORTS:

@@ -1,4 +1,4 @@
-"""Signed messages in which a node publishes its freeze state and its version. No I/O.
+"""Signed messages in which a node publishes its freeze state, version and addresses. No I/O.
 
 These messages never enter the ledger. Readers ignore unknown fields, so a later release may add some.
 """
@@ -15,11 +15,14 @@ from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, EnrolledRole, Signed
+from engine.topology.peers import Announcement
 
 __all__ = [
     "FREEZE_SUBJECT",
     "INFO_SUBJECT",
+    "PEERS_SUBJECT",
     "FreezeStatus",
+    "NodeAnnouncement",
     "NodeInfo",
     "actuator_keys",
     "node_name",
@@ -29,6 +32,7 @@ __all__ = [
 
 FREEZE_SUBJECT = "frozen"
 INFO_SUBJECT = "node"
+PEERS_SUBJECT = "peers"
 """The first token of each bus subject. The second token is the author."""
 MAX_FREEZE_BYTES = 1_024
 """A signed freeze takes about 250 bytes."""
@@ -64,7 +68,16 @@ class NodeInfo(msgspec.Struct, frozen=True, tag="node-info"):
     """Each of the node's ``[[action]]`` settings as JSON, so that approvals can show the command."""
 
 
-Status = TypeVar("Status", FreezeStatus, NodeInfo)
+class NodeAnnouncement(msgspec.Struct, frozen=True, tag="node-announcement"):
+    """The addresses and calls of one machine, for the maps of the others."""
+
+    cluster: Digest
+    author: AuthorId
+    said_ms: int
+    announcement: Announcement
+
+
+Status = TypeVar("Status", FreezeStatus, NodeInfo, NodeAnnouncement)
 
 
 def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
@@ -79,7 +92,7 @@ def node_name(author: AuthorId) -> str:
     return "engine" if author == ACTUATOR else author
 
 
-def sign_status(status: FreezeStatus | NodeInfo, signer: Signer) -> bytes:
+def sign_status(status: FreezeStatus | NodeInfo | NodeAnnouncement, signer: Signer) -> bytes:
     """Sign a node's status and return it as an encoded message."""
     payload = msgspec.msgpack.encode(status)
     return encode(Signed(payload, signer.sign(Domain.NODE_STATUS, payload)))

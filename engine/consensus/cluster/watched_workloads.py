@@ -29,6 +29,7 @@ from engine.core.types import (
     AddedWorkload,
     LearnedCall,
     MovedPort,
+    NodeCall,
     Policy,
     RemovedWorkload,
     WorkloadLink,
@@ -164,7 +165,25 @@ def _first_names(workloads: Iterable[_Workload]) -> str:
 
 
 def with_workloads(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
-    """Return ``fleet`` with those of the reported changes that its watched namespaces permit."""
+    """Return ``fleet`` with the reported calls of nodes, and the changes that its namespaces permit."""
+    return _with_node_calls(_with_watched(fleet, changes), changes.links)
+
+
+def _with_node_calls(fleet: Manifest, links: Iterable[WorkloadLink]) -> Manifest:
+    if not (reported := [it for it in links if isinstance(it, NodeCall)]):
+        return fleet
+    places = {it.name: it.place for it in fleet.service}
+    known = {(it.caller, it.callee) for it in fleet.call}
+    calls = (
+        CallSpec(it.service, it.callee, known_by=it.known_by, learned=True)
+        for it in reported
+        if it.service in places and it.callee in places and (it.service, it.callee) not in known
+        if places[it.service] or places[it.callee]
+    )
+    return msgspec.structs.replace(fleet, call=(*fleet.call, *calls))
+
+
+def _with_watched(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
     if not fleet.watch or not any(changes):
         return fleet
     gone = _removable(fleet, changes.removed)

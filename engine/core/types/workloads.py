@@ -32,6 +32,12 @@ class LearnedCall(Grown, frozen=True, tag="learned-call"):
     known_by: str
 
 
+class NodeCall(LearnedCall, frozen=True, tag="node-call"):
+    """A call from or to a service on a node that the manifest lacked."""
+
+    REVISION = 3
+
+
 class MovedPort(Grown, frozen=True, tag="moved-port"):
     """The port on which a service now answers a health check whose URL has the port ``configured``."""
 
@@ -42,7 +48,7 @@ class MovedPort(Grown, frozen=True, tag="moved-port"):
     current: int
 
 
-WorkloadLink = LearnedCall | MovedPort
+WorkloadLink = LearnedCall | NodeCall | MovedPort
 
 
 class AddedWorkload(Grown, frozen=True):

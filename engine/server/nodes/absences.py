@@ -1,20 +1,45 @@
 """Tracks which nodes were recently disconnected and what they did meanwhile. No I/O."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
+from engine.checks.network.catalogue import HOST_DOWN, HOST_ISOLATED
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import ActedWhilePartitioned, AuthorId
 from engine.notify.engine_status import UnreachableNode
 from engine.server.nodes.join_protocol import FRESH_MS
 from engine.server.nodes.permits import PARTITION_AFTER_MS
+from engine.summary.findings import ledger_findings
 from engine.summary.formatting import format_time_span
 
-__all__ = ["NodeAbsenceTracker"]
+__all__ = ["NodeAbsenceTracker", "unexplained"]
 
 SILENT_MS = 60_000
 """Silence after which a node is reported. A reboot or a network restart takes less."""
+INCIDENT_DELAY_MS = 45_000
+"""How much longer the agents get to open the incident of a host that they have found to be down."""
 NOTICE_TTL_MS = 600_000
 """How long the notice about a reconnected node is shown."""
+
+
+def unexplained(
+    silent: Iterable[UnreachableNode], machine: IncidentStateMachine, now_ms: int
+) -> tuple[UnreachableNode, ...]:
+    """Return the silent nodes that no incident reports as down, and for which none is about to open."""
+    if not (nodes := tuple(silent)):
+        return ()
+    cited = [it for each in machine.open_incidents for it in ledger_findings(each, machine)]
+    agreed = active_findings(machine).values()
+
+    def is_reported(node: UnreachableNode) -> bool:
+        is_recent = now_ms - node.since_ms < SILENT_MS + INCIDENT_DELAY_MS
+        return any(
+            it.check == HOST_ISOLATED.id or (it.check, it.object.node) == (HOST_DOWN.id, node.place)
+            for it in (agreed if is_recent else cited)
+        )
+
+    return tuple(it for it in nodes if not is_reported(it))
 
 
 class NodeAbsenceTracker:

@@ -35,11 +35,12 @@ from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.journal import ActionJournal
 from engine.remediation.actuator.socket_reply import parse_reply
 from engine.remediation.resources.bindings import Kubernetes, on_this_machine
-from engine.server.actuator_process import DeferredReporter, execute_requests
+from engine.server.actuator_process import DeferredReporter, config_of, execute_requests
 from engine.server.change_delivery import ChangeSender
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.machine_monitor import MachineMonitor
 from engine.server.nodes.hosting import HostedProcesses
 from engine.server.nodes.join_protocol import HostedAgent, NodeInventory
 from engine.server.nodes.membership import NodeCredentials
@@ -76,11 +77,16 @@ async def run_node(paths: DataPaths) -> None:
         paths.charters, founding[0], Ed25519Verifier()
     )[1:]
     hosting = HostedProcesses(papers, SystemClock())
+    evidence = EvidenceRecorder(paths.actuator, SystemClock())
+    monitor = MachineMonitor(paths, SystemClock(), evidence)
     try:
         while True:
             # Start over after each fleet change, since the local services may need other executors.
-            charters = await _run_until_fleet_changes(papers, hosting, founding, charters)
+            charters = await _run_until_fleet_changes(
+                papers, hosting, founding, charters, evidence, monitor
+            )
     finally:
+        await monitor.aclose()
         await hosting.stop()
 
 
@@ -89,6 +95,8 @@ async def _run_until_fleet_changes(
     hosting: HostedProcesses,
     founding: tuple[Genesis, Rules, Manifest],
     charters: Sequence[Genesis],
+    evidence: EvidenceRecorder,
+    monitor: MachineMonitor,
 ) -> Sequence[Genesis]:
     """Monitor and fix this node's services until the fleet's service list changes.
 
@@ -96,9 +104,8 @@ async def _run_until_fleet_changes(
     """
     paths, clock, ordered = papers.paths, SystemClock(), DeferredReporter()
     place = _node_name_in(charters[-1] if charters else founding[0], papers.known.person)
-    evidence = EvidenceRecorder(paths.actuator, clock)
     evidence.node, changes = place, ChangeSender(place)
-    async with open_executor(paths, clock, evidence, changes) as hands:
+    async with open_executor(paths, clock, evidence, changes, None, monitor) as hands:
         executor = SerializedExecutor(hands)
         with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
             actuator = Actuator(
@@ -116,7 +123,13 @@ async def _run_until_fleet_changes(
                     paths.actuator / "alone.json", place, heard, executor, ordered
                 )
                 actuator.before_action = alone.before_action = evidence.before_action
-                await _work(papers, hosting, actuator, ordered, bus, alone, evidence, changes)
+                config = partial(config_of, actuator)
+                async with asyncio.TaskGroup() as tasks:
+                    mapping = tasks.create_task(
+                        monitor.exchange.run(bus, papers.known.person, papers.signer, config)
+                    )
+                    await _work(papers, hosting, actuator, ordered, bus, alone, evidence, changes)
+                    mapping.cancel()
             finally:
                 await bus.close()
     return actuator.constitutions[1:]

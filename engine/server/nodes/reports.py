@@ -11,6 +11,7 @@ import msgspec
 
 from engine.changes.model import MAX_REPORTED_CHANGES, MAX_UNREADABLE, ChangeReport
 from engine.checks.model import MAX_FINDINGS, MAX_ROUTES, CheckReport
+from engine.checks.reachability import MAX_PROBES
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
@@ -295,6 +296,11 @@ def _checks_of_node(
             system_map=report.system_map and on_node(report.system_map, node, here),
             sites=report.sites[:MAX_SITES],
             externals=report.externals[:MAX_SITES],
+            walked_ms=report.walked_ms and report.walked_ms + shift_ms,
+            paths=tuple(
+                msgspec.structs.replace(it, callers=tuple(one for one in it.callers if one in here))
+                for it in report.paths[:MAX_PROBES]
+            ),
         ),
     )
 

@@ -66,6 +66,13 @@ def parse(source: ConfigSource) -> ProxyConfig:
     return ProxyConfig(
         hosts=tuple(hosts),
         tcp_upstreams=tuple(dict.fromkeys(tcp)),
+        named_servers=tuple(
+            (f"{''.join(it.arguments[:1])}/{words[0]}", address)
+            for it in root.children
+            if it.name in ("backend", "listen")
+            for words in it.values("server")
+            for address in _addresses([words])
+        ),
         tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),
     )
 
@@ -101,7 +108,11 @@ def _lines(source: ConfigSource, path: str) -> Iterator[list[str]]:
 
 
 def _servers(backend: Directive) -> tuple[Address, ...]:
-    lines = backend.values("server") + [it[1:] for it in backend.values("server-template")]
+    templates = [it[1:] for it in backend.values("server-template")]
+    return _addresses(backend.values("server") + templates)
+
+
+def _addresses(lines: list[list[str]]) -> tuple[Address, ...]:
     targets = (it[1].rpartition("@")[2] for it in lines if it[1:] and "disabled" not in it[2:])
     return addresses_of(f"unix:{it}" if it.startswith("/") else _bracketed(it) for it in targets)
 

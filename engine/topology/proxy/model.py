@@ -100,6 +100,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """All certificates, keys and authorities that it names. The proxy does not renew them itself."""
     document_roots: tuple[str, ...] = ()
     """The main directory of each site or location, without those of aliases."""
+    named_servers: tuple[tuple[str, Address], ...] = ()
+    """The servers that the proxy's log names instead of their addresses, as ``BACKEND/SERVER``."""
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:

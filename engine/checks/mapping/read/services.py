@@ -68,6 +68,7 @@ class ServiceReader:
     def __init__(self) -> None:
         self._settings: dict[ServiceTarget, _Settings] = {}
         self._names = NameCache()
+        self._has_peers = False
 
     def read(
         self,
@@ -75,8 +76,14 @@ class ServiceReader:
         current: SocketSample,
         earlier: Sequence[Sockets],
         now_ms: int,
+        *,
+        has_peers: bool = False,
     ) -> tuple[list[ServiceReading], Network]:
-        """Return a reading of each service, and the machine's network."""
+        """Return a reading of each service, and the machine's network.
+
+        If the fleet ``has_peers``, every host name is looked up, because it may be one of them.
+        """
+        self._has_peers = has_peers
         self._settings = {
             key: it
             for key, it in self._settings.items()
@@ -132,11 +139,15 @@ class ServiceReader:
         upstreams = reading.upstreams
         # A name is looked up only if it may explain a connection to another machine.
         is_remote = any(it.host and not it.host.startswith(("127.", "::1")) for it in peers)
-        names = {it.host for it in (*upstreams, *settings.mentions) if is_remote}
+        names = {it.host for it in (*upstreams, *settings.mentions) if is_remote or self._has_peers}
+        # In a container, a bare name is that of another container.
+        resolved = self._names.resolve(
+            names - settings.hosts_file.keys(), bare=self._has_peers and not target.containers
+        )
         used = (*upstreams, *reading.mentions, *reading.named_sockets, *peers)
         return replace(
             reading,
-            resolved=self._names.resolve(names - settings.hosts_file.keys()) | settings.hosts_file,
+            resolved=resolved | settings.hosts_file,
             socket_ids=socket_ids(pid, (*used, *(it.address for it in listeners))),
         )
 

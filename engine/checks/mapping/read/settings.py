@@ -82,13 +82,13 @@ class NameCache:
         self._asked_s: dict[str, float] = {}
         self._lookups: list[threading.Thread] = []
 
-    def resolve(self, hosts: Collection[str]) -> dict[str, tuple[str, ...]]:
-        """Return the known addresses of the full host names among ``hosts``, after a short wait."""
+    def resolve(self, hosts: Collection[str], *, bare: bool = False) -> dict[str, tuple[str, ...]]:
+        """Return the known addresses of ``hosts`` after a short wait. Names without a dot need ``bare``."""
         now_s = time.monotonic()
         if len(self._asked_s) > MAX_NAMES:
             self._asked_s, self._addresses = {}, {}
         self._lookups = [it for it in self._lookups if it.is_alive()]
-        names = (it for it in hosts if "." in it and not is_address(it))
+        names = (it for it in hosts if ("." in it or (bare and it)) and not is_address(it))
         due = [
             it
             for it in names

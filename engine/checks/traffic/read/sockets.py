@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.datastores.read.processes import network_of, socket_inodes
 from engine.checks.evidence.read.workers import WorkerReader
@@ -12,6 +14,7 @@ from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.checks.traffic.sockets import BROKER_PORTS, TcpSocket, awaited_peer
 from engine.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.topology.peers import Peers
 
 INTERVAL_S = 2.0
 """A wait must be known before an incident opens, so that no restart has to wait for this reading."""
@@ -51,7 +54,7 @@ class SocketCollector(Collector):
         self._waits = {key: it for key, it in self._waits.items() if now_ms - it[0] < KEEP_MS}
         clients = (it for found in incoming.values() for it in found if it.port not in BROKER_PORTS)
         if context.deep or any(it.owes_response for it in clients):
-            self._find_waits(tables, now_ms)
+            self._find_waits(tables, context.peers, now_ms)
         self.readings = tuple(
             ServiceSockets(
                 service=service.name,
@@ -78,14 +81,22 @@ class SocketCollector(Collector):
         ports = frozenset(port for it in found for port in it.ports)
         return _Listening(now_ms, ports, any(it.sockets for it in found))
 
-    def _find_waits(self, tables: dict[ServiceTarget, list[TcpSocket]], now_ms: int) -> None:
+    def _find_waits(
+        self, tables: dict[ServiceTarget, list[TcpSocket]], peers: Peers, now_ms: int
+    ) -> None:
         reader = WorkerReader(list(tables), str)
         brokers = {it.name for it in tables if it.kind == "redis"}
         for service, table in tables.items():
             inodes = {it for pid in reader.pids[service.name] for it in socket_inodes(pid)}
             own = [it for it in table if it.inode in inodes]
             if wait := awaited_peer(service.name, reader.processes(service.name), own, brokers):
-                self._waits[service] = (now_ms, wait)
+                self._waits[service] = (now_ms, _with_remote_service(wait, peers))
+
+
+def _with_remote_service(wait: PeerWait, peers: Peers) -> PeerWait:
+    host, _, port = wait.address.rpartition(":")
+    found = peers.services_at([host.strip("[]")], int(port)) if port.isdecimal() else ()
+    return replace(wait, service=found[0]) if found and not wait.service else wait
 
 
 def _awaits_store(incoming: TcpSocket, service: ServiceTarget) -> bool:

@@ -1,0 +1,1 @@
+"""The checks of other hosts, and of the network paths to them."""

@@ -1,0 +1,25 @@
+"""Finds the calls from or to services on nodes that the fleet's manifest lacks. No I/O."""
+
+from collections.abc import Iterable
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import MAX_ITEMS, NodeCall, ServiceName
+from engine.topology.announcements import announced_calls
+from engine.topology.model import Provenance
+from engine.topology.peers import Announcement
+
+
+def missing_node_calls(fleet: Manifest, hosts: Iterable[Announcement]) -> tuple[NodeCall, ...]:
+    """Return as many of the missing calls as one report can hold. ``[discovery]`` adds local ones."""
+    places = {str(it.name): it.place for it in fleet.service}
+    known = {(it.caller, it.callee) for it in fleet.call}
+    missing = {
+        (it.caller, it.callee): "environment" if Provenance.CONFIGURED in it.known_by else "sockets"
+        for it in announced_calls(hosts)
+        if it.caller in places and it.callee in places and it.caller != it.callee
+        if (places[it.caller] or places[it.callee]) and (it.caller, it.callee) not in known
+    }
+    return tuple(
+        NodeCall(ServiceName(caller), ServiceName(callee), how)
+        for (caller, callee), how in sorted(missing.items())[:MAX_ITEMS]
+    )

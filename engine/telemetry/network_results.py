@@ -1,0 +1,44 @@
+"""The findings about hosts and network paths, which only the reports of several machines show. No I/O."""
+
+from collections.abc import Mapping
+
+from engine.checks.model import MAX_FINDINGS, CheckFinding, CheckReport
+from engine.checks.network.verdicts import Machine, network_findings
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import ENGINE_NODE
+
+INTERVAL_MS = 500
+"""The comparison reads all reports, so repeating it for each one would grow with the square of the fleet."""
+
+
+class NetworkResults:
+    """Compares the newest reports of all machines."""
+
+    def __init__(self) -> None:
+        self.findings: list[tuple[str, CheckFinding]] = []
+        """Each with the node that it is about."""
+        self._engine_name = ENGINE_NODE
+        self._compared_ms = 0
+
+    def update(
+        self, reports: Mapping[str, tuple[int, CheckReport]], manifest: Manifest, now_ms: int
+    ) -> bool:
+        """Compare ``reports``, each with its time of arrival. Return False if it is too early."""
+        if "" in reports and (known := reports[""][1].system_map) is not None:
+            self._engine_name = next((it.name for it in known.hosts), ENGINE_NODE)
+        if 0 <= now_ms - self._compared_ms < INTERVAL_MS:
+            return False
+        self._compared_ms = now_ms
+        if not any(it.failing_ms for _, report in reports.values() for it in report.paths):
+            self.findings = []
+            return True
+        services: dict[str, list[str]] = {node: [] for node in reports}
+        for it in manifest.service:
+            if it.place or it.is_on_host or not it.workload:
+                services.setdefault(it.place, []).append(it.name)
+        machines = {}
+        for node, names in services.items():
+            at_ms, report = reports.get(node, (0, None))
+            machines[node] = Machine(node or self._engine_name, tuple(names), report, at_ms)
+        self.findings = list(network_findings(machines, now_ms))[:MAX_FINDINGS]
+        return True
