@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from engine.checks.datastores.roles import StoreRole
 from engine.checks.model import (
     CheckFinding,
     CollectorStatus,
@@ -103,6 +104,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
     """The part of the machine's usage that this collector measures."""
+    role: StoreRole | None = None
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     system_map: SystemMap | None = None

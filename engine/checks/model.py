@@ -4,6 +4,7 @@ from enum import IntEnum, StrEnum
 
 import msgspec
 
+from engine.checks.datastores.roles import StoreRole
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
@@ -101,6 +102,8 @@ class SessionTarget(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """The number of the client's connections that may be closed."""
     queries: tuple[CheckedObject, ...] = ()
     """The client's sessions whose long read-only queries may be cancelled."""
+    transactions: tuple[CheckedObject, ...] = ()
+    """The client's sessions whose idle read-only transactions hold a pool, and may be ended."""
     store_type: str = ""
     """``postgres`` or ``mysql``, which decides the statement that ends a session."""
 
@@ -220,6 +223,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The node's name. Empty for the engine's own machine."""
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage = HostUsage()
+    roles: tuple[StoreRole, ...] = ()
+    """The last known role of each database server and pooler, even if it cannot be read now."""
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     system_map: SystemMap | None = None

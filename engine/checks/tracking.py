@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from engine.checks.collector import Collector, CollectorResult, RequestChain
+from engine.checks.datastores.roles import StoreRole
 from engine.checks.model import (
     MAX_FINDINGS,
     MAX_ROUTES,
@@ -47,6 +48,7 @@ class _CollectorState:
     unavailable: tuple[CollectorStatus, ...] = ()
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
+    role: StoreRole | None = None
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     sites: tuple[SiteHealth, ...] = ()
@@ -97,6 +99,7 @@ class ReportBuilder:
         state.walked_ms = result.walked_ms
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
+        state.role = result.role or state.role
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
         failed = tuple(it for it in result.failed if (it.service, it.name) not in ignored)
         state.failed, state.sockets = failed[:MAX_READINGS], result.sockets[:MAX_READINGS]
@@ -139,6 +142,7 @@ class ReportBuilder:
             traffic=tuple(totals for it in working for totals in it.traffic),
             routes=tuple(route for it in working for route in it.routes),
             usage=_combined(it.usage for it in working if it.usage is not None),
+            roles=tuple(it.role for it in self._states.values() if it.role is not None),
             failed=tuple(reading for it in working for reading in it.failed),
             sockets=tuple(reading for it in working for reading in it.sockets),
             system_map=self.system_map,

@@ -19,6 +19,7 @@ from engine.checks.datastores.accounts import (
 from engine.checks.datastores.read.access import StoreAccess, StoreError, locate
 from engine.checks.datastores.read.accounts import (
     create_account,
+    is_replica,
     login_error,
     new_account,
     write_manual_script,
@@ -129,6 +130,8 @@ def offer_accounts(
     """
     for target in targets:
         if target.name in wanted and (server := find_server(target, targets)):
+            if server.type is StoreType.PGBOUNCER:
+                continue  # Its users are in its configuration files.
             try:
                 config = DatastoreConfig()
                 access = locate(target.name, server.type, config, targets, paths.credentials)
@@ -145,6 +148,10 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
         _print(f"{name} already has the monitoring account {stored.user}")
         return
     if kind is StoreType.REDIS and not login_error(access, access.administrator_logins()):
+        return
+    if is_replica(access):
+        _print(f"{name} is a read-only replica, so no account can be created in it.")
+        _report_administrator_login(name, kind, paths)
         return
     prefix = "  rabbitmqctl " if kind is StoreType.RABBITMQ else "  "
     _print(

@@ -107,6 +107,8 @@ class FieldLabel(StrEnum):
     DETECTED = "Detected"
     PROBE_RESULT = "Probe result"
     REQUEST_PATH = "Request path"
+    FAILOVER = "Failover"
+    PROMOTE_COMMAND = "Promote command"
 
 
 _WEBHOOK_KEYS: dict[str, str] = {
@@ -165,7 +167,9 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
     @property
     def is_command(self) -> bool:
         """Whether the field's text is a shell command, which a channel must show without reformatting."""
-        return self.label.startswith((FieldLabel.NEXT_COMMAND, FieldLabel.UNDO_COMMAND))
+        return self.label.startswith(
+            (FieldLabel.NEXT_COMMAND, FieldLabel.UNDO_COMMAND, FieldLabel.PROMOTE_COMMAND)
+        )
 
     @property
     def key(self) -> str:

@@ -9,6 +9,7 @@ from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.incidents.finding_store import FindingStore, StoredFinding, read_findings
 from engine.stream.findings import ShownFinding
+from engine.summary.failover import failover_findings
 from engine.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
     has_confirmed_cause,
@@ -107,11 +108,16 @@ class FindingTexts:
     def notified(self) -> dict[str, tuple[ShownFinding, ...]]:
         """The findings for notifications, by incident: as first seen, or at their worst once it is closed."""
         is_open = {it.key for it in self._council.open_incidents}
-        return {
+        found = {
             key: tuple(it.first if key in is_open else it.worst for it in findings.values())
             for key, findings in self._stored.items()
             if findings
         }
+        for it in self._council.open_incidents:
+            # Advice on a failover is never stored, because it holds only while the primary is lost.
+            if replicas := failover_findings(it, self._council, self.reports.values()):
+                found[it.key] = (*found.get(it.key, ()), *replicas)
+        return found
 
     @property
     def worst(self) -> dict[str, tuple[ShownFinding, ...]]:

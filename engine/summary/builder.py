@@ -39,7 +39,7 @@ from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.summary.actions import actions_taken, changes_before
 from engine.summary.exits import with_recorded_exit
-from engine.summary.findings import as_past, failing_sites, findings_of
+from engine.summary.findings import as_past, failing_sites, findings_of, is_failover
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import (
     CommitRange,
@@ -179,6 +179,7 @@ def build_summary(
         frozen_ms=seen.frozen_ms,
         thawed_by=seen.thawed_by,
         findings=findings,
+        failover=tuple(filter(is_failover, texts)),
         what_changed=seen.what_changed,
         severity=council.severity_of(incident.key) if council is not None else 0,
         declared_by=declaration.operator if declaration is not None else "",

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
@@ -195,4 +196,9 @@ def findings_of(
     """
     recorded = ledger_findings(incident, council) if council is not None else ()
     found = {it.id: it for it in map(registry_finding, recorded)} | {it.id: it for it in texts}
-    return tuple(found.values())[:MAX_FINDINGS_PER_INCIDENT]
+    return tuple(it for it in found.values() if not is_failover(it))[:MAX_FINDINGS_PER_INCIDENT]
+
+
+def is_failover(finding: ShownFinding) -> bool:
+    """Check whether ``finding`` is a replica's advice on a failover, and so no evidence of a cause."""
+    return finding.check == PRIMARY_LOST.id

@@ -238,6 +238,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """Whether the incident was closed because its service left the fleet."""
     down_sites: tuple[str, ...] = ()
     """The incident's sites that the engine sees down, until the agents cite one in ``findings``."""
+    failover: tuple[ShownFinding, ...] = ()
+    """The findings of the replicas that an operator could promote."""
 
     @property
     def cause_status(self) -> CauseStatus:

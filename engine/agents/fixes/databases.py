@@ -40,7 +40,13 @@ class _Reading(NamedTuple):
     @property
     def queries(self) -> list[ObjectRef]:
         node = self.finding.recorded.object.node
-        return [ObjectRef(it.kind, it.name, node, it.started_ms) for it in self.target.queries]
+        listed = self.target.transactions or self.target.queries
+        return [ObjectRef(it.kind, it.name, node, it.started_ms) for it in listed]
+
+    @property
+    def ends_sessions(self) -> bool:
+        """Whether ``queries`` lists idle transactions, which have no query to cancel."""
+        return bool(self.target.transactions)
 
     def names(self, action: _Action) -> bool:
         """Check whether this reading is about the action's target, by its id and start time."""
@@ -67,12 +73,12 @@ class DatabaseRemedy(Remedy):
         ]
 
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
-        """Cancel several queries of a client that uses up the connections, since one frees only one."""
+        """Stop several sessions of a client that uses up the connections, since one frees only one."""
         reading = reading_for(action, view.window, view.now_ms)
         if not isinstance(action, StopQuery) or reading is None or reading.is_lock:
             return (action,)
         queries = reading.queries[: view.machine.law.catalogue.most_actions]
-        return tuple(StopQuery(action.service, it) for it in queries)
+        return tuple(StopQuery(action.service, it, reading.ends_sessions) for it in queries)
 
     def assess(
         self, action: Repair, hypothesis: Hypothesis, view: IncidentView
@@ -153,7 +159,7 @@ def _candidates(reading: _Reading) -> Iterator[_Action]:
         return
     # The count includes the connections that become idle while the plan awaits approval.
     yield CloseIdleConnections(service, about, _max_count(reading))
-    yield from (StopQuery(service, it) for it in reading.queries[:1])
+    yield from (StopQuery(service, it, reading.ends_sessions) for it in reading.queries[:1])
 
 
 def _max_count(reading: _Reading) -> int:
@@ -183,7 +189,7 @@ def _is_wrong(action: _Action, reading: _Reading, view: IncidentView) -> bool:
         for it in _executed(view.incident)
     )
     if not reading.is_lock:
-        return action.end_session
+        return action.end_session != reading.ends_sessions
     return action.end_session and reading.target.is_active and not was_cancelled
 
 

@@ -1,15 +1,27 @@
-"""The list of checks of PostgreSQL, MySQL, Redis and RabbitMQ. No I/O."""
+"""The list of checks of PostgreSQL, PgBouncer, MySQL, Redis and RabbitMQ. No I/O."""
 
 from engine.checks.datastores.counters import WRAPAROUND
 from engine.checks.datastores.database import DATABASE_CHECKS
+from engine.checks.datastores.pools import POOL_EXHAUSTED
 from engine.checks.datastores.queues import QUEUE_CHECKS
 from engine.checks.datastores.rabbitmq import ALARM
 from engine.checks.datastores.redis import REDIS_CHECKS
 from engine.checks.datastores.replication import ARCHIVING, SLOT
+from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.checks.model import Check
 
 CHECKS: tuple[Check, ...] = tuple(
     dict.fromkeys(
-        (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND, *REDIS_CHECKS, *QUEUE_CHECKS, ALARM)
+        (
+            *DATABASE_CHECKS,
+            POOL_EXHAUSTED,
+            PRIMARY_LOST,
+            SLOT,
+            ARCHIVING,
+            WRAPAROUND,
+            *REDIS_CHECKS,
+            *QUEUE_CHECKS,
+            ALARM,
+        )
     )
 )

@@ -13,6 +13,7 @@ from engine.checks.collector import (
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.read.credentials import load_account
 from engine.checks.datastores.read.mysql import MysqlCollector
+from engine.checks.datastores.read.pgbouncer import PgbouncerCollector, Poolers
 from engine.checks.datastores.read.postgres import PostgresCollector
 from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.read.rabbitmq import RabbitmqCollector
@@ -23,7 +24,7 @@ from engine.checks.datastores.settings import DatastoreConfig, StoreType
 _COLLECTORS: Mapping[
     StoreType, Sequence[Callable[[str, DatastoreConfig, Path | None], Collector]]
 ] = {
-    StoreType.POSTGRES: (PostgresCollector,),
+    StoreType.PGBOUNCER: (PgbouncerCollector,),
     StoreType.MYSQL: (MysqlCollector,),
     StoreType.REDIS: (RedisCollector, RedisQueueCollector),
     StoreType.RABBITMQ: (RabbitmqCollector,),
@@ -42,8 +43,11 @@ def datastore_collectors(
     """
     collectors: list[Collector] = []
     for name, kind in store_types(services, settings, credentials_dir).items():
-        if kind:
-            config = settings.get(name, DatastoreConfig())
+        config = settings.get(name, DatastoreConfig())
+        if kind is StoreType.POSTGRES:
+            poolers = Poolers(settings, credentials_dir)
+            collectors.append(PostgresCollector(name, config, credentials_dir, poolers))
+        elif kind:
             collectors += [it(name, config, credentials_dir) for it in _COLLECTORS[kind]]
         elif name in settings:
             collectors.append(_UnknownStore(name))
@@ -73,12 +77,17 @@ def _store_type(
 ) -> StoreType | None:
     if config.type:
         return config.type
-    if server := None if target.is_job else find_server(target, services):
+    server = None if target.is_job else find_server(target, services)
+    if server and (server.type is not StoreType.PGBOUNCER or config.may_be_pooler):
         return server.type
     if stored := load_account(credentials_dir, target.name):
         return stored.type
     # A running service without a server process only uses a store's image, as a backup job does.
     if config.address or not (target.pids or target.is_job):
+        # A pooler has the kind of the database whose protocol it speaks.
+        is_pooler = config.may_be_pooler and StoreType.PGBOUNCER in target.name.lower()
+        if is_pooler and target.kind == StoreType.POSTGRES:
+            return StoreType.PGBOUNCER
         return next((it for it in StoreType if it == target.kind), None)
     return None
 

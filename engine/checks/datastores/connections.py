@@ -44,7 +44,8 @@ CONNECTIONS = Check(
     "warning if 90 % of the allowed connections have been in use for 30 s. The finding is "
     "also a warning if half of the allowed connections are in use and steady growth will "
     "reach the limit within an hour. A role or a database that has reached its own "
-    "connection limit also causes a warning.",
+    "connection limit also causes a warning. The finding is critical if one client's idle "
+    "transactions hold most of an exhausted pool of PgBouncer.",
     unit="connections",
     permission=f"{SQL_PERMISSION}, or the commands INFO and CLIENT LIST in Redis",
     fault=FaultKind.USED_UP,
@@ -235,7 +236,7 @@ def _finding(
         value=usage.used,
         limit=usage.limit,
         session=target,
-        affected=(it.service for it in sessions),
+        affected=(name for it in sessions for name in (it.service, it.pooler)),
         details=(
             f"{name}: {counted(len(own), 'connection')}, {sum(not it.is_active for it in own)} idle"
             for name, own in ranked

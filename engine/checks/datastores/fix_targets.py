@@ -138,3 +138,21 @@ def client_target(
         queries=tuple(it.object for it in queries[:MAX_QUERIES]),
         store_type=store_type,
     )
+
+
+def stalled_target(own: Sequence[Session], right: SignalRight, store_type: str) -> SessionTarget:
+    """Describe the client whose idle transactions (``own``) hold a pool. Those with writes are kept."""
+    harmless = sorted(
+        (it for it in own if not (it.protection or has_writes(it))), key=lambda it: it.id
+    )
+    due = [it for it in harmless if it.state_ms >= MIN_RUNNING_MS]
+    idle = f"idle for up to {duration(max(it.state_ms for it in own))}"
+    return SessionTarget(
+        description=f"Client {own[0].client}: user {own[0].user}, "
+        f"{counted(len(own), 'transaction')} {idle}, {len(harmless)} of them read-only.",
+        is_protected=all(it.protection for it in own),
+        is_permitted=all(map(right.covers, own)),
+        is_early=2 * len(due) < len(harmless),
+        transactions=tuple(it.object for it in due[:MAX_QUERIES]),
+        store_type=store_type,
+    )

@@ -166,7 +166,7 @@ class LockHistory:
             about=about,
             command=command,
             value=len(victims),
-            affected=(it.service for it in victims),
+            affected=(name for it in victims for name in (it.service, it.pooler)),
             details=details,
             session=blocker_target(root, right, store.type.value) if root else None,
         )

@@ -24,7 +24,9 @@ REPLICATION = Check(
     why="The replica serves old data, and a failover to it would lose recent writes.",
     condition="The finding is a warning if replication has been stopped for 1 minute, or a "
     "replica's lag has stayed above 5 minutes for 1 minute. The finding is critical if "
-    "commits have waited 10 s for a synchronous replica.",
+    "commits have waited 10 s for a synchronous replica. For a PostgreSQL replica, a paused replay "
+    "counts as stopped, and the finding is critical if applications read old data from the replica "
+    "while its primary is up.",
     unit="milliseconds",
     permission=_PERMISSION,
     fault=FaultKind.HANG,

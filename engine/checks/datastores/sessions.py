@@ -101,6 +101,8 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     port: int = 0
     service: str = ""
     """The monitored service that opened the connection, if it is known."""
+    pooler: str = ""
+    """The pooler through which the client connects. The address and the service are the client's."""
     is_client: bool = True
     is_active: bool = False
     """Whether a statement is running."""
@@ -167,6 +169,8 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def client(self) -> str:
         """The most recognisable name of the client."""
+        if self.pooler and self.address and not self.service:
+            return f"{self.application or self.user} on {self.address}"
         if self.service or self.application:
             return self.service or self.application
         return "@".join(filter(None, (self.user, self.address))) or "a local client"
@@ -181,7 +185,7 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
             idle = "idle in transaction" if self.transaction_ms else "idle"
             state = f"{idle} for {duration(self.state_ms)}"
         client = self.client
-        if self.application not in ("", client):
+        if self.service and self.application not in ("", client):
             client = f"{self.application} of {client}"
         return f"{self.id} ({', '.join(filter(None, (client, summarise(self.statement), state)))})"
 
@@ -263,7 +267,7 @@ def slow_query_findings(
                 about=CheckedObject("query", statement[:120]),
                 command=session_command(store, slowest),
                 value=slowest.state_ms,
-                affected=(it.service for it in group),
+                affected=(name for it in group for name in (it.service, it.pooler)),
                 details=[statement],
             )
         )

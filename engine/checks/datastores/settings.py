@@ -13,6 +13,7 @@ class StoreType(StrEnum):
     MYSQL = "mysql"
     REDIS = "redis"
     RABBITMQ = "rabbitmq"
+    PGBOUNCER = "pgbouncer"
 
 
 PRODUCT_NAMES = {
@@ -20,12 +21,14 @@ PRODUCT_NAMES = {
     StoreType.MYSQL: "MySQL",
     StoreType.REDIS: "Redis",
     StoreType.RABBITMQ: "RabbitMQ",
+    StoreType.PGBOUNCER: "PgBouncer",
 }
 DEFAULT_PORTS = {
     StoreType.POSTGRES: 5432,
     StoreType.MYSQL: 3306,
     StoreType.REDIS: 6379,
     StoreType.RABBITMQ: 15672,
+    StoreType.PGBOUNCER: 6432,
 }
 
 
@@ -54,6 +57,11 @@ class DatastoreConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_
     """Whether to check this store."""
     end_sessions: bool | None = None
     """Whether fixes may cancel queries and end sessions. By default they may only if you granted that right to the monitoring account; an administrator's login never implies it."""
+
+    @property
+    def may_be_pooler(self) -> bool:
+        """Whether a pooler's console is meant. An address alone leads through a pooler to its database."""
+        return self.type is StoreType.PGBOUNCER or not (self.type or self.address)
 
     def __post_init__(self) -> None:
         if self.password_file and self.password_env:

@@ -56,7 +56,7 @@ from engine.notify.engine_status import (
     OpenProblem,
     StatedCause,
 )
-from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
+from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX, uncut_command
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.summary.builder import notes_in
@@ -266,6 +266,7 @@ def _build_failure(
         *failed_checks(incident, account, window),
         *_cause(account),
         *_findings(account),
+        *(_failover(account) if stage is not NotificationStage.MENDING else ()),
         *_evidence(account, evidence),
         *_log_line(incident, account, window, now_ms),
         NotificationField(
@@ -422,6 +423,16 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
     if command := _next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
+
+
+def _failover(account: IncidentSummary) -> Iterator[NotificationField]:
+    """Yield the state of each replica that has lost its primary, and the command that promotes it."""
+    for number, it in enumerate(account.failover, 1):
+        # The labels are keys in a webhook's body, so they must differ.
+        suffix = f" {number}" if account.failover[1:] else ""
+        yield NotificationField(f"{FieldLabel.FAILOVER}{suffix}", it.statement)
+        for command in it.details[:1]:
+            yield NotificationField(f"{FieldLabel.PROMOTE_COMMAND}{suffix}", uncut_command(command))
 
 
 def _evidence(account: IncidentSummary, sentence: str) -> Iterator[NotificationField]:

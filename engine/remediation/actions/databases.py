@@ -13,6 +13,7 @@ from engine.checks.datastores.fix_targets import (
     has_writes,
 )
 from engine.checks.datastores.locks import BLOCKED, waiters_by_root
+from engine.checks.datastores.pools import is_stalled
 from engine.checks.datastores.read.access import StoreError
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.sessions import Session
@@ -68,8 +69,8 @@ class StopQueryHandler(ActionHandler[StopQuery]):
 
     def __init__(self, databases: Databases) -> None:
         self._databases = databases
-        self._follow_ups: dict[str, tuple[int, tuple[CheckedObject, ...]]] = {}
-        """By service, when a client was last seen to use up the connections, and its queries."""
+        self._follow_ups: dict[str, tuple[int, SessionTarget]] = {}
+        """By service, when a client was last seen to use up the connections, and its sessions."""
 
     async def dry_run(self, action: StopQuery) -> tuple[str, ...]:
         """Check that the same session is still at fault, and is not protected."""
@@ -104,16 +105,19 @@ class StopQueryHandler(ActionHandler[StopQuery]):
     def _is_listed_query(
         self, action: StopQuery, session: Session, findings: Sequence[CheckFinding]
     ) -> bool:
-        """Check whether the session runs a long query of the client that uses up the connections."""
+        """Check whether the session is a long query or an idle transaction of the client at fault."""
         now_ms = self._databases.clock.unix_ms()
         for it in findings:
             if it.check == CONNECTIONS.id and _is_critical(it) and it.session is not None:
-                permitted = it.session.queries if it.session.is_permitted else ()
-                self._follow_ups[action.service] = (now_ms, permitted)
-        seen_ms, queries = self._follow_ups.get(action.service, (0, ()))
-        is_listed = now_ms - seen_ms <= FOLLOW_UP_MS and session.object in queries
+                self._follow_ups[action.service] = (now_ms, it.session)
+        seen_ms, target = self._follow_ups.get(action.service, (0, None))
+        if target is None or not target.is_permitted or now_ms - seen_ms > FOLLOW_UP_MS:
+            return False
         is_same_query = not has_writes(session) and session.state_ms >= MIN_RUNNING_MS
-        return is_listed and session.is_active and is_same_query and not action.end_session
+        # A query is only cancelled. An idle transaction has no query, so its session is ended.
+        if action.end_session:
+            return is_same_query and is_stalled(session) and session.object in target.transactions
+        return is_same_query and session.is_active and session.object in target.queries
 
     def _failure(self, action: StopQuery) -> str:
         with self._databases.reading(action.service) as (collector, _):

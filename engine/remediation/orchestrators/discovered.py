@@ -35,7 +35,10 @@ DATASTORE_PROGRAMS = {
         "zookeeper", "couchdb", "influxdb", "consul", "vault",
     ),
 }  # fmt: skip
-"""Programs that store data, by manifest kind. The empty key lists those without a kind of their own."""
+"""Programs that store data, by manifest kind. The empty key lists those without a kind of their own.
+
+A pooler has the kind of the database whose protocol it speaks. The checks tell the two apart.
+"""
 _STORES_WITHOUT_HTTP = frozenset(
     {"mysql", "mysqld", "mariadb", "mariadbd", "mongod", "mongodb", "cassandra", "memcached"}
 )

@@ -33,7 +33,10 @@ TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""
 CLIENT_NAME = "incident-commander"
 """The name under which the monitor's connections appear in a store."""
+CONSOLE = "pgbouncer"
+"""The database of PgBouncer's admin console, and the user as which its own Unix user logs in."""
 MAX_ENDPOINTS = 3
+_PEER_AUTHENTICATED = (StoreType.POSTGRES, StoreType.PGBOUNCER)
 _WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
 _RABBITMQ_OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 25672, 61613})
 
@@ -127,6 +130,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         if self.type is StoreType.RABBITMQ or self.server is None:
             return []
         user = "root" if self.type is StoreType.MYSQL else _postgres_superuser(self.server)
+        user = CONSOLE if self.type is StoreType.PGBOUNCER else user
         local = [it for it in self.endpoints if it.path][:1]
         return [Login(endpoint=it, user=user, is_administrator=True) for it in local]
 
@@ -160,7 +164,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         Raises:
             StoreError: The connection failed.
         """
-        is_peer = login.is_administrator and self.type is StoreType.POSTGRES
+        is_peer = login.is_administrator and self.type in _PEER_AUTHENTICATED
         try:
             return open_socket(login.endpoint, TIMEOUT_S, self.server if is_peer else None)
         except PermissionError as error:
@@ -184,6 +188,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     def how_to_grant(self) -> str:
         """Return the sentence that tells the user how to give the monitor access."""
         table = f"[checks.datastore.{self.configured_name or self.service}]"
+        if self.type is StoreType.PGBOUNCER:
+            return f"Set user and password_file in {table} to a user in PgBouncer's stats_users."
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
         return (
@@ -199,10 +205,11 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             StoreType.MYSQL: "mariadb" if server and server.program == "mariadbd" else "mysql",
             StoreType.REDIS: "valkey-cli" if server and "valkey" in server.program else "redis-cli",
             StoreType.RABBITMQ: "rabbitmqctl",
+            StoreType.PGBOUNCER: "psql",
         }[self.type]
         words = [program, *self._client_options()]
         if server and not self.config.address:
-            owner = processes.user_name(server) if self.type is StoreType.POSTGRES else ""
+            owner = processes.user_name(server) if self.type in _PEER_AUTHENTICATED else ""
             user = ("-u", owner) if owner else ()
             if server.container:
                 words[:0] = ("docker", "exec", "-i", *user, server.container[:12])
@@ -213,6 +220,11 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     def _client_options(self) -> list[str]:
         if self.type is StoreType.RABBITMQ:
             return []
+        if self.type is StoreType.PGBOUNCER:
+            first = self.endpoints[0]
+            host = first.host or re.sub(r"^/proc/\d+/root", "", str(Path(first.path).parent))
+            port = str(self.port or Path(first.path).suffix[1:])
+            return ["-h", host, "-p", port, "-U", self.config.user or CONSOLE, CONSOLE]
         options: list[str] = []
         if self.config.address and (host := self.endpoints[0].host):
             options += ("-h", host)
@@ -242,6 +254,8 @@ def locate(
     """
     target = next((it for it in services if it.name == service), ServiceTarget(name=service))
     server = processes.find_server(target, services)
+    if server is not None and server.type is StoreType.PGBOUNCER and kind is not server.type:
+        server = None  # The database is behind this process.
     endpoints: list[Endpoint] = []
     if config.address:
         endpoints = [_configured_endpoint(config.address, kind)]

@@ -50,6 +50,17 @@ def login_error(access: StoreAccess, logins: list[Login]) -> StoreError | None:
     return None
 
 
+def is_replica(access: StoreAccess) -> bool:
+    """Check whether the local administrator's login shows a PostgreSQL server to be a replica."""
+    if access.type is not StoreType.POSTGRES:
+        return False
+    try:
+        with closing(access.connect(PostgresConnection, access.administrator_logins())) as postgres:
+            return postgres.query("SELECT pg_is_in_recovery()") == [[True]]
+    except StoreError:
+        return False
+
+
 def create_account(
     access: StoreAccess, account: StoredAccount, *, may_signal: bool = False
 ) -> None:

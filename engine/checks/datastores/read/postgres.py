@@ -15,6 +15,12 @@ from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight
+from engine.checks.datastores.pools import (
+    is_stalled,
+    stalled_holder_findings,
+    unread_pool_findings,
+    with_real_clients,
+)
 from engine.checks.datastores.read import postgres_signals
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
@@ -27,7 +33,9 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.base import PacedReading
 from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.pgbouncer import PoolerReading, Poolers
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
+from engine.checks.datastores.read.postgres_standby import RECEIVER, read_standby
 from engine.checks.datastores.read.processes import proc_text
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
@@ -38,9 +46,11 @@ from engine.checks.datastores.replication import (
     ReplicationLink,
     ReplicationState,
 )
+from engine.checks.datastores.roles import Role, StoreRole
 from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
+from engine.checks.datastores.standby import PRIMARY_LOST, StandbyHistory
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.checks.wording import listed
 
@@ -52,6 +62,7 @@ MAX_SEQUENCES = 1_000
 """Maximum number of sequences read in one database, narrowest first. Reading one takes a lock slot."""
 DUMP_CATALOG_LOCKS = 30
 """A read-only transaction that has locked this many catalogs and catalog indexes is a dump."""
+MAX_ADDRESS_CHARS = 260
 _FIRST_USER_OID = 16_384
 _LOCK_NOT_AVAILABLE = "55P03"
 _READ_ONLY = "default_transaction_read_only"
@@ -105,12 +116,7 @@ _REPLICAS = """
 SELECT concat_ws(' at ', nullif(application_name, ''), host(client_addr)),
   coalesce(extract(epoch FROM flush_lag) * 1000, 0)::bigint
 FROM pg_stat_replication WHERE state <> 'backup' LIMIT 100"""
-_RECEIVER = """
-SELECT current_setting('primary_conninfo') <> '' AND NOT EXISTS (
-    SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
-  CASE WHEN pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() THEN (extract(epoch FROM
-    now() - pg_last_xact_replay_timestamp() - current_setting('recovery_min_apply_delay')::interval
-  ) * 1000)::bigint END"""
+_CLUSTER = "SELECT system_identifier::text FROM pg_control_system()"
 _SLOTS = """
 SELECT slot_name, (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
   ELSE pg_current_wal_lsn() END - restart_lsn)::bigint
@@ -137,7 +143,7 @@ SELECT name, readable, last, maximum FROM (
 WHERE NOT readable OR last > maximum / 2 ORDER BY readable, last::float / maximum DESC LIMIT 20"""  # noqa: S608
 _OPTIONAL_QUERIES = {
     _REPLICAS: ("replicas", REPLICATION),
-    _RECEIVER: ("replay lag", REPLICATION),
+    RECEIVER: ("replay lag", REPLICATION),
     _SLOTS: ("replication slots", SLOT),
     _ARCHIVER: ("WAL archiving", ARCHIVING),
     _SEQUENCES: ("sequences", KEYS),
@@ -160,10 +166,19 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
 
     type = StoreType.POSTGRES
     permission = "a role that is a member of pg_monitor"
-    checks = tuple(it.id for it in (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND))
+    checks = tuple(it.id for it in (*DATABASE_CHECKS, PRIMARY_LOST, SLOT, ARCHIVING, WRAPAROUND))
 
-    def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:
+    def __init__(
+        self,
+        service: str,
+        config: DatastoreConfig,
+        credentials_dir: Path | None,
+        poolers: Poolers | None = None,
+    ) -> None:
         super().__init__(service, config, credentials_dir)
+        self._poolers = poolers or Poolers({}, credentials_dir)
+        self._standby = StandbyHistory()
+        self._cluster = PacedReading("", 900_000, 900_000)
         self._administrator = PacedReading(False, 900_000, 900_000)
         """Whether the local administrator can log in. A rejected login writes an error to the log."""
         self._background = PacedReading(_Background(), 30_000, 10_000)
@@ -183,6 +198,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         self._rejected.clear()
         self._unserved.clear()
         self._sequences.expire()
+        self._cluster.expire()
         try:
             return PostgresConnection(access, login)
         except UnsupportedError as error:
@@ -207,15 +223,9 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         ]
         sessions = read_sessions(connection)
         usage = ConnectionUsage(1 + sum(it.is_client for it in sessions), limit)
-        background = self._background.get(
-            context,
-            partial(
-                _read_background,
-                partial(self._query_if_supported, connection),
-                access.service,
-                is_replica,
-            ),
-        )
+        query = partial(self._query_if_supported, connection)
+        background = self._background.get(context, partial(_read_background, query))
+        standby = read_standby(query, access) if is_replica else None
         if usage.used < limit - 1 and not is_replica:
             self._sequences.get(context, partial(self._read_keys, connection, access, context.once))
         results = list(self._keys.values())
@@ -235,9 +245,12 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
             ),
             account=account,
         )
-        if reading.is_notable:
+        is_suspicious = reading.is_notable or any(map(is_stalled, sessions))
+        pooled = self._poolers.read(context) if is_suspicious else PoolerReading()
+        if reading.is_notable or pooled.pools or pooled.unreadable:
             directory = ClientDirectory(context.services, access.server, access.port)
-            named = tuple(directory.name_sessions(_with_locks(connection, sessions)))
+            direct = directory.name_sessions(_with_locks(connection, sessions))
+            named = tuple(with_real_clients(direct, pooled.pools))
             reading = msgspec.structs.replace(reading, sessions=named)
             if reading.right is SignalRight.ORDINARY and self._reaches_superusers(
                 access, context, named
@@ -245,6 +258,18 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
                 reading = msgspec.structs.replace(reading, right=SignalRight.ALL)
         findings = self.history.findings(
             self.store, reading, context.now_ms, deep=context.deep, once=context.once
+        )
+        current = self.history.sessions
+        findings += stalled_holder_findings(self.store, pooled.exhausted, current, reading.right)
+        findings += unread_pool_findings(self.store, pooled.unreadable, current)
+        findings += self._standby.findings(
+            self.store, standby, current, context.now_ms, once=context.once
+        )
+        role = StoreRole(
+            self.service,
+            Role.REPLICA if is_replica else Role.PRIMARY,
+            self._cluster.get(context, lambda: "".join(it for (it,) in connection.query(_CLUSTER))),
+            standby.upstream[:MAX_ADDRESS_CHARS] if standby else "",
         )
         key_error = next(
             (it for it in results if isinstance(it, StoreError)), self._sequences.error
@@ -256,7 +281,12 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
             + tuple(self._missing_capabilities())
             + self.unavailable([KEYS.id], key_error, "SELECT on all sequences")
             + self.unavailable(slow_checks, self._background.error, self.permission),
+            role=role,
         )
+
+    def close(self) -> None:
+        super().close()
+        self._poolers.close()
 
     def _query_if_supported(self, connection: PostgresConnection, query: str) -> list[list[Any]]:
         """Return a query's rows. An optional query that the server lacks has none, and is not sent again."""
@@ -425,13 +455,8 @@ def _session(row: Sequence[Any]) -> Session:
     )
 
 
-def _read_background(
-    query: Callable[[str], list[list[Any]]], service: str, is_replica: bool
-) -> _Background:
+def _read_background(query: Callable[[str], list[list[Any]]]) -> _Background:
     links = [ReplicationLink(name, lag_ms) for name, lag_ms in query(_REPLICAS)]
-    for is_stopped, lag_ms in query(_RECEIVER) if is_replica else ():
-        stopped = "it is not connected to its primary" if is_stopped else ""
-        links.append(ReplicationLink(service, max(0, lag_ms or 0), stopped))
     slots = tuple((name, max(0, size or 0)) for name, size in query(_SLOTS))
     unarchived, failures = next(iter(query(_ARCHIVER)), ("", 0))
     ((database, age),) = query(_OLDEST)

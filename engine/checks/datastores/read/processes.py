@@ -29,6 +29,7 @@ MAX_LINKS = 16
 _PROGRAMS = {
     "postgres": StoreType.POSTGRES,
     "postmaster": StoreType.POSTGRES,
+    "pgbouncer": StoreType.PGBOUNCER,
     "mysqld": StoreType.MYSQL,
     "mariadbd": StoreType.MYSQL,
     "redis-server": StoreType.REDIS,

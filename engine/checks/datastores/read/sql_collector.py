@@ -70,7 +70,8 @@ class SqlCollector(StoreCollector[ConnectionT]):
             sessions
         )
         return context.now_ms, [
-            old if old.service else new for old, new in zip(sessions, named, strict=True)
+            old if old.service or old.pooler else new
+            for old, new in zip(sessions, named, strict=True)
         ]
 
     @contextmanager

@@ -170,7 +170,9 @@ def tls_listeners(services: Sequence[ServiceTarget]) -> tuple[list[TlsEndpoint],
             tables[network] = _listening_sockets(main)
         server = find_server(service, services) if tables[network] else None
         # SQL servers negotiate TLS in their own protocol, and MySQL blocks hosts that fail at it.
-        if not tables[network] or (server and server.type in (StoreType.MYSQL, StoreType.POSTGRES)):
+        if not tables[network] or (
+            server and server.type in (StoreType.MYSQL, StoreType.POSTGRES, StoreType.PGBOUNCER)
+        ):
             continue
         foreign = {pid for it in services if it.name != service.name for pid in it.pids}
         processes = list(process_tree(main, skip=foreign))[:MAX_LISTENING_PROCESSES]

@@ -1,0 +1,56 @@
+"""Finds the replicas to which an operator could fail over in an incident. No I/O."""
+
+from collections.abc import Collection
+
+from engine.checks.datastores.roles import primaries_of
+from engine.checks.datastores.standby import PRIMARY_LOST
+from engine.checks.model import MAX_FINDINGS, CheckReport
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.stream.findings import ShownFinding
+from engine.summary.findings import reported_finding
+
+MAX_REPLICAS = 3
+
+
+def failover_findings(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    reports: Collection[CheckReport],
+) -> list[ShownFinding]:
+    """Return the findings of the replicas whose lost primary, or its host, is the incident's cause."""
+    cause = incident_cause(machine, incident)
+    blamed: set[str] = {cause.service or incident.subject}
+    hosts: set[str] = set()
+    if (found := cause.finding) is not None and found.object.kind == "host":
+        hosts = {found.object.name}
+    elif found is not None and not found.service:
+        hosts = {found.object.node}
+    blamed |= {it.name for it in machine.manifest.service if it.place in hosts}
+    hosts |= {
+        it.place
+        for it in machine.manifest.service
+        if it.name == cause.service and it.kind == "postgres"
+    }
+    return orphaned_replicas(blamed, hosts, reports)
+
+
+def orphaned_replicas(
+    services: Collection[str], nodes: Collection[str], reports: Collection[CheckReport]
+) -> list[ShownFinding]:
+    """Return the findings of the replicas that have lost a primary among ``services``.
+
+    A primary that has not been read since the engine started is recognised by its node's name.
+    """
+    roles = [it for report in reports for it in report.roles]
+    shown: list[ShownFinding] = []
+    for report in reports:
+        for finding in (it for it in report.findings[:MAX_FINDINGS] if it.check == PRIMARY_LOST.id):
+            own = (it for it in report.roles if it.service == finding.service)
+            primaries = [name for it in own for name in primaries_of(it, roles)]
+            host = finding.object.name.rpartition(":")[0].partition(".")[0]
+            is_lost = any(it in services for it in primaries) if primaries else host in nodes
+            if is_lost and finding.service not in services:
+                shown.append(reported_finding(finding, report.node))
+    return shown[:MAX_REPLICAS]

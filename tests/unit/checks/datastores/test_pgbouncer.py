@@ -1,0 +1,172 @@
+"""The pools of a real PgBouncer, and the clients behind it."""
+
+import shutil
+import tempfile
+import threading
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+
+import pg8000.native
+import pytest
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.checks.datastores import fix_targets, locks, pools
+from engine.checks.datastores.collectors import datastore_collectors, store_types
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.checks.model import FindingSeverity
+from engine.core.types import ObjectRef, StopQuery
+from engine.remediation.actions import databases
+from engine.remediation.orchestrators.tools import ActionRefusedError
+from tests.unit.checks.datastores.fixing import Fixer
+from tests.unit.checks.datastores.servers import (
+    AS_OWNER,
+    OWNER,
+    Monitor,
+    accepts,
+    free_port,
+    running,
+    until,
+)
+from tests.unit.checks.datastores.test_postgres import server, started
+
+__all__ = ["server", "started"]
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.skipif(not shutil.which("pgbouncer"), reason="needs pgbouncer"),
+]
+ALLOWED = {"db": DatastoreConfig(end_sessions=True)}
+
+
+class Pooler:
+    def __init__(self, pid, port):
+        self.pid, self.port = pid, port
+        self.clients, self.threads = [], []
+
+    def run(self, name, statement):
+        client = pg8000.native.Connection(
+            "app", "127.0.0.1", "shop", self.port, application_name=name
+        )
+        self.clients.append(client)
+        with suppress(pg8000.native.Error, OSError):
+            client.run(statement)
+
+    def start(self, name, statement):
+        self.threads.append(threading.Thread(target=self.run, args=[name, statement]))
+        self.threads[-1].start()
+
+    def monitor(self, server, settings):
+        monitor = Monitor(server.pid)
+        monitor.services = (monitor.services[0], ServiceTarget(name="pool", pids=(self.pid,)))
+        monitor.collectors = datastore_collectors(monitor.services, settings, None)
+        return closing(monitor)
+
+
+@contextmanager
+def pgbouncer(server):
+    with tempfile.TemporaryDirectory() as name:
+        file, port = Path(name, "pgbouncer.ini"), free_port()
+        shutil.chown(name, OWNER.pw_uid)
+        Path(name, "users").write_text('"app" ""\n"stats" ""\n')
+        file.write_text(
+            f"[databases]\nshop = host=127.0.0.1 port={server.port}\n[pgbouncer]\n"
+            f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir = {name}\n"
+            f"auth_type = trust\nauth_file = {name}/users\nstats_users = stats\n"
+            "pool_mode = transaction\ndefault_pool_size = 3\n"
+        )
+        with running(["pgbouncer", file], **AS_OWNER) as process:
+            until(lambda: accepts(port) and Path(name, f".s.PGSQL.{port}").exists())
+            pooler = Pooler(process.pid, port)
+            yield pooler
+        for it in pooler.threads:
+            it.join()
+        for it in pooler.clients:
+            with suppress(pg8000.native.Error, OSError):
+                it.close()
+
+
+@pytest.fixture
+def pooler(server, monkeypatch):
+    for name in ("WAIT_MS", "STALLED_MS"):
+        monkeypatch.setattr(pools, name, 200)
+    for module in (fix_targets, databases):
+        monkeypatch.setattr(module, "MIN_RUNNING_MS", 200)
+    with pgbouncer(server) as pooler:
+        yield pooler
+
+
+def exhaust(pooler, last="SELECT * FROM issues"):
+    for statement in ("SELECT * FROM issues", "SELECT * FROM issues", last):
+        pooler.run("export", f"BEGIN; {statement}")
+    pooler.start("web", "SELECT 1")
+
+
+def test_both_servers_report_their_role_without_settings(server, pooler):
+    with pooler.monitor(server, {}) as monitor:
+        context = CheckContext(now_ms=10**6, services=monitor.services)
+        roles = [it.collect(context).role for it in monitor.collectors]
+        assert [(it.service, it.role) for it in roles] == [("db", "primary"), ("pool", "pooler")]
+        assert roles[0].cluster.isdigit()
+        assert monitor.alerts() == []
+
+
+def test_a_stopped_pooler_is_not_taken_for_its_database():
+    stopped = [ServiceTarget(name="pgbouncer", kind="postgres")]
+    assert store_types(stopped, {}, None) == {"pgbouncer": StoreType.PGBOUNCER}
+    through = {"pgbouncer": DatastoreConfig(address="db:6432")}
+    assert store_types(stopped, through, None) == {"pgbouncer": StoreType.POSTGRES}
+
+
+@pytest.mark.parametrize("settings", [{}, {"pool": DatastoreConfig(user="stats")}])
+def test_an_exhausted_pool_names_the_client_that_holds_it(server, pooler, settings):
+    exhaust(pooler)
+    with pooler.monitor(server, settings) as monitor:
+        pool, _ = Fixer(monitor).critical("pooler.exhausted")
+        held, _ = Fixer(monitor).critical("datastore.connections", lambda it: it.value == 3)
+    assert (pool.service, pool.object.name, pool.value) == ("pool", "shop/app", 1)
+    assert "export on 127.0.0.1 holds 3 of 3 connections" in pool.summary
+    assert (held.service, held.affected, held.session.is_permitted) == ("db", ("pool",), False)
+    assert "export on 127.0.0.1 holds 3 of 3" in held.summary
+    assert "idle in transaction" in held.summary
+    assert "pg_terminate_backend" in held.summary
+
+
+def test_the_fix_ends_only_the_idle_transactions_without_writes(server, pooler):
+    exhaust(pooler, "INSERT INTO issues DEFAULT VALUES")
+    with pooler.monitor(server, ALLOWED) as monitor:
+        fixer = Fixer(monitor)
+        held, _ = fixer.critical("datastore.connections", lambda it: it.value == 3)
+        refs = [ObjectRef(it.kind, it.name, "", it.started_ms) for it in held.session.transactions]
+        writer = next(it for it in monitor.collectors[0].history.sessions if it.has_written)
+        ref = ObjectRef("session", str(writer.id), "", writer.started_ms)
+        with pytest.raises(ActionRefusedError):
+            fixer.perform(StopQuery("db", ref, end_session=True))
+        for it in refs:
+            fixer.perform(StopQuery("db", it, end_session=True))
+        pooler.threads[0].join()
+        assert (len(refs), server.count("state = 'idle in transaction'")) == (2, 1)
+        assert monitor.alerts() == []
+
+
+def test_a_blocker_is_named_by_the_client_behind_the_pooler(server, pooler, monkeypatch):
+    monkeypatch.setattr(locks, "PILE_UP_MS", 1_000)
+    pooler.run("price-import", "BEGIN; LOCK TABLE issues")
+    for _ in range(3):
+        pooler.start("web", "SELECT * FROM issues")
+    with pooler.monitor(server, {}) as monitor:
+        blocked, _ = Fixer(monitor).critical("database.blocked")
+        Fixer(monitor).critical("pooler.exhausted")
+        assert monitor.find("datastore.connections") is None
+    assert "(price-import on 127.0.0.1, LOCK" in blocked.summary
+    assert blocked.affected == ("pool",)
+    assert blocked.check in pools.POOL_EXHAUSTED.follows
+
+
+def test_without_the_console_the_database_reports_what_it_shows(server, pooler):
+    exhaust(pooler)
+    with pooler.monitor(server, {"pool": DatastoreConfig(user="app")}) as monitor:
+        with pytest.raises(CheckUnavailableError, match="stats_users"):
+            monitor.run()
+        monitor.collectors = [it for it in monitor.collectors if it.service == "db"]
+        (finding,) = until(monitor.alerts)
+    assert (finding.severity, finding.session) == (FindingSeverity.WARNING, None)
+    assert "under the name export. The console of pool cannot be read" in finding.summary
