@@ -142,6 +142,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     chain: tuple[str, ...] = ()
     """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
     client_block: ClientBlock | None = None
+    address: str = ""
+    """The IP address of the client or server at fault. It is not redacted in the finding's texts."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

@@ -167,13 +167,13 @@ class ReportBuilder:
         is_safe = len(command) <= MAX_TEXT_CHARS and command.isprintable()
         name = "".join(it for it in finding.object.name[:MAX_NAME_CHARS] if it.isprintable())
         # Nobody can stop a flood without the client's address.
-        kept = parse_address(name) if finding.check == SATURATION.id else ""
+        kept = parse_address(name if finding.check == SATURATION.id else finding.address)
         return replace(
             finding,
             object=replace(finding.object, name=name),
             summary=self._text(finding.summary, kept),
             session=finding.session
-            and replace(finding.session, description=self._text(finding.session.description)),
+            and replace(finding.session, description=self._text(finding.session.description, kept)),
             next_command=command if is_safe else "",
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),

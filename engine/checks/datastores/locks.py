@@ -133,7 +133,7 @@ class LockHistory:
         work = [it for it in waiters if not it.is_maintenance]
         victims = work or waiters
         queries = counted(len(victims), "query", "queries")
-        blocks = f"blocks {queries} of {listed(it.client for it in victims)}"
+        blocks = f"blocks {queries} of {listed(it.program for it in victims)}"
         if work and (ahead := _queue_head(waiters)):
             blocks += f", queued behind session {ahead.describe()}"
         forms = Counter(it.statement for it in waiters if it.statement)
@@ -168,6 +168,7 @@ class LockHistory:
             value=len(victims),
             affected=(name for it in victims for name in (it.service, it.pooler)),
             details=details,
+            address=root.address if root and root.pooler else "",
             session=blocker_target(root, right, store.type.value) if root else None,
         )
 

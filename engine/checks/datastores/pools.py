@@ -117,10 +117,11 @@ def pool_findings(
         clients: defaultdict[str, list[PooledClient]] = defaultdict(list)
         for it in pool.holders:
             clients[it.name].append(it)
+        ranked = sorted(clients.values(), key=len, reverse=True)
         lines = [
             f"The client {own[0].name} holds {len(own)} of {counted(len(pool.holders), 'connection')}"
             f", with no new request for {duration(min(it.request_ms for it in own))}."
-            for own in sorted(clients.values(), key=len, reverse=True)
+            for own in ranked
         ]
         findings.append(
             store.finding(
@@ -131,6 +132,7 @@ def pool_findings(
                 command=store.command("-c", "SHOW CLIENTS"),
                 value=pool.waiting,
                 details=lines,
+                address=ranked[0][0].address if ranked else "",
             )
         )
     return findings
@@ -189,12 +191,13 @@ def stalled_holder_findings(
             FindingSeverity.CRITICAL,
             summary,
             about=CheckedObject("client", name),
-            command=store.sql("SELECT * FROM pg_stat_activity WHERE state ~ 'idle in'"),
+            command=store.sql("SELECT * FROM pg_stat_activity WHERE xact_start IS NOT NULL"),
             value=len(own),
             limit=len(pool.holders),
             affected=(pool.pooler, own[0].service),
             details=(f"Session {it.describe()}" for it in own),
             session=target,
+            address=own[0].address,
         )
     return list(findings.values())
 
@@ -218,7 +221,7 @@ def unread_pool_findings(
                 + f". The console of {pooler} cannot be read, so it is unknown whether clients "
                 "wait, and where these sessions come from.",
                 about=CheckedObject("pooler", pooler),
-                command=store.sql("SELECT * FROM pg_stat_activity WHERE state ~ 'idle in'"),
+                command=store.sql("SELECT * FROM pg_stat_activity WHERE xact_start IS NOT NULL"),
                 value=len(own),
                 affected=[pooler],
             )

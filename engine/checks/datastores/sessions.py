@@ -175,6 +175,11 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
             return self.service or self.application
         return "@".join(filter(None, (self.user, self.address))) or "a local client"
 
+    @property
+    def program(self) -> str:
+        """The client's name without the host behind a pooler, for a list of several clients."""
+        return self.service or self.application or self.user if self.pooler else self.client
+
     def describe(self) -> str:
         """Return a text such as ``4711 (psql, ALTER TABLE issues, idle in transaction for 48 s)``."""
         if self.waits_for:
@@ -262,7 +267,7 @@ def slow_query_findings(
                 SLOW_QUERIES,
                 FindingSeverity.WARNING if is_piled_up and is_troubled else FindingSeverity.INFO,
                 f"{store.service} has been running {counted(len(group), 'query', 'queries')} of "
-                f"{listed(it.client for it in group)} ({summarise(statement)}) for up to "
+                f"{listed(it.program for it in group)} ({summarise(statement)}) for up to "
                 f"{duration(slowest.state_ms)}.",
                 about=CheckedObject("query", statement[:120]),
                 command=session_command(store, slowest),

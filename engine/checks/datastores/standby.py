@@ -106,6 +106,7 @@ def _lost_primary(store: Store, standby: Standby) -> list[CheckFinding]:
             "so that it cannot come back, and only then promote the replica.",
             details=[store.sql("SELECT pg_promote()")],
             about=CheckedObject("primary", standby.upstream),
+            address=standby.upstream.rpartition(":")[0],
             command=store.sql("SELECT pg_last_xact_replay_timestamp(), pg_last_wal_receive_lsn()"),
         )
     ]
@@ -148,6 +149,7 @@ def _not_following(store: Store, standby: Standby, *, is_used: bool) -> list[Che
             FindingSeverity.CRITICAL if is_felt else FindingSeverity.WARNING,
             f"{summary} {_last_replay(standby)}" + " Its clients read old data." * is_felt,
             about=CheckedObject("replica", name),
+            address=standby.upstream.rpartition(":")[0],
             command=store.sql(command),
             value=standby.lag_ms,
             limit=MAX_LAG_MS,

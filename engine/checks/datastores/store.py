@@ -53,6 +53,7 @@ class Store(msgspec.Struct, frozen=True):
         affected: Iterable[str] = (),
         details: Iterable[str] = (),
         session: SessionTarget | None = None,
+        address: str = "",
     ) -> CheckFinding:
         """Return a finding of this store. By default it is about the whole server."""
         return CheckFinding(
@@ -67,4 +68,5 @@ class Store(msgspec.Struct, frozen=True):
             limit=limit,
             details=tuple(details)[:MAX_DETAILS],
             session=session,
+            address=address,
         )
