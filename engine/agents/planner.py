@@ -25,6 +25,7 @@ from engine.agents.detect.severity import (
     failure_witnesses,
     is_too_early,
     measure_impact,
+    serves_old_data,
     severity_of,
 )
 from engine.agents.detect.sources import cited_by, sources_of
@@ -302,6 +303,9 @@ class AgentPlanner:
         felt = self._lookout.attributor.felt.get(incident.key)
         service_fails = council.says_enough(failure_witnesses(incident))
         impact = measure_impact(felt, self._window, now.unix_ms, service_fails=service_fails)
+        impact = impact._replace(
+            serves_old_data=serves_old_data(self._findings.findings_of(incident))
+        )
         if not impact.is_measured and self._window.watched_ms(now.unix_ms) < UNMEASURED_WAIT_MS:
             return
         severity = severity_of(impact)

@@ -50,6 +50,7 @@ from engine.symptoms.recovery import MIN_RECOVERY_MS as MIN_RECOVERY_MS
 from engine.symptoms.recovery import SETTLED_SPAN_MS as SETTLED_SPAN_MS
 from engine.symptoms.recovery import has_recovered as has_recovered
 from engine.symptoms.recovery import has_worsened as has_worsened
+from engine.symptoms.replication_logs import logs_only_replication
 from engine.symptoms.suppression import dependents_of, is_stopped, suppressed_until_ms
 from engine.symptoms.sustained_anomalies import find_sustained_anomalies
 from engine.symptoms.symptom_location import indicator_services
@@ -98,6 +99,7 @@ def anomalies(
             for it in find_sustained_anomalies(window, manifest, now_ms)
             if now_ms - calm.get(it.signal.service, 0) >= SUSTAINED_ANOMALY_MS
             and not rests_on_old_lines(window, it.signal, over_ms, now_ms)
+            and not logs_only_replication(window, it.signal, now_ms)
         ]
     found.sort(key=lambda anomaly: -anomaly.likelihood_permille)
     likeliest: dict[SignalId, Anomaly] = {}
@@ -125,7 +127,8 @@ def fast_anomalies(
             )
         found += _probe_anomalies(window, manifest, now_ms, over_ms, requests)
         found += _liveness_anomalies(window, manifest, now_ms, calm, over_ms)
-        found += _log_anomalies(window, manifest, now_ms, calm, over_ms)
+        logged = _log_anomalies(window, manifest, now_ms, calm, over_ms)
+        found += [it for it in logged if not logs_only_replication(window, it.signal, now_ms)]
         found += backlog_anomalies(window, manifest, now_ms)
         found += _orchestrator_anomalies(window, manifest, now_ms, calm)
         found += [forecast.anomaly for forecast in forecasts(window, now_ms)]

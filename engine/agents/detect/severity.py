@@ -4,19 +4,23 @@
 SEV1   Half of the requests fail, or the probe of the user-facing URL fails and no request
        count shows that most users are served.
 SEV2   5 % of the requests fail, half are slow, a site is down, or the probe fails or is slow.
+       Also if applications read old data from a replica, which no request count shows.
        Also if nothing measures the users' requests, because no data does not mean no impact.
 SEV3   Fewer requests fail or are slow, or a service fails without users noticing.
 SEV4   Users are served normally, and only a check or a forecast reports a problem.
 =====  =====================================================================================
 """
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
+from engine.checks.datastores.replication import REPLICATION
 from engine.consensus.state_machine import IncidentLifecycleState
 from engine.core.types import AuthorId, SignalKind
 from engine.diagnosis.scope import IncidentScope
 from engine.symptoms.probe_evidence import recent_streak
 from engine.symptoms.recovery import is_external_caller
+from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 OUTAGE_PERCENT, DEGRADED_PERCENT = 50, 5
@@ -54,6 +58,7 @@ class MeasuredImpact(NamedTuple):
     service_fails: bool = False
     """Whether a service is down, failing or slow, or an alert fires for it."""
     site_is_down: bool = False
+    serves_old_data: bool = False
 
     @property
     def is_measured(self) -> bool:
@@ -74,6 +79,7 @@ def severity_of(impact: MeasuredImpact) -> int:
     if (
         is_degraded
         or impact.site_is_down
+        or impact.serves_old_data
         or impact.probe_fails
         or impact.probe_is_slow
         or not impact.is_measured
@@ -85,6 +91,13 @@ def severity_of(impact: MeasuredImpact) -> int:
 def is_too_early(severity: int, open_for_ms: int) -> bool:
     """Check whether a low severity would claim that users are served before their requests can show otherwise."""
     return severity > DEGRADED_SEVERITY and open_for_ms < LOW_IMPACT_WAIT_MS
+
+
+def serves_old_data(findings: Iterable[TrackedFinding]) -> bool:
+    """Check whether an incident's critical findings show a stale replica that applications read."""
+    return any(
+        it.check.id == REPLICATION.id and it.recorded.object.kind == "replica" for it in findings
+    )
 
 
 def failure_witnesses(incident: IncidentLifecycleState) -> list[AuthorId]:

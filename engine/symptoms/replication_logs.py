@@ -1,0 +1,36 @@
+"""Recognises the error lines that only repeat what the replication checks report. No I/O."""
+
+import re
+
+from engine.checks.datastores.replication import REPLICATION
+from engine.checks.datastores.standby import PRIMARY_LOST
+from engine.core.types import SignalId, SignalKind
+from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
+from engine.telemetry.sliding_window import SlidingWindow
+
+RECENT_MS = 60_000
+_LOST_STREAM = re.compile(
+    r"the primary server|WAL stream|terminating walreceiver|due to administrator command"
+)
+_REFUSED_LOGIN = re.compile(
+    r"not permitted to log in|password authentication failed|replication connection|WAL ?sender",
+    re.IGNORECASE,
+)
+
+
+def logs_only_replication(window: SlidingWindow, signal: SignalId, now_ms: int) -> bool:
+    """Check whether a log anomaly of a checked PostgreSQL server consists of a replica's failed retries.
+
+    The checks decide whether those matter. Both servers log each retry as a fatal error.
+    """
+    checks, service = window.checks, signal.service
+    if signal.kind is not SignalKind.LOGS or not checks.has_run(PRIMARY_LOST.id, service, now_ms):
+        return False
+    is_stopped = bool(checks.emerging(REPLICATION.id, now_ms)) or any(
+        it.check.id == REPLICATION.id for it in checks.current(now_ms)
+    )
+    lines = window.logs(service, max(0, now_ms - RECENT_MS), now_ms + 1)
+    errors = [it.template for it in lines if it.level in HIGH_SEVERITY_LEVELS]
+    return bool(errors) and all(
+        _LOST_STREAM.search(it) or (is_stopped and _REFUSED_LOGIN.search(it)) for it in errors
+    )
