@@ -24,7 +24,8 @@ def failover_findings(
     blamed: set[str] = {cause.service or incident.subject}
     hosts: set[str] = set()
     if (found := cause.finding) is not None and found.object.kind == "host":
-        hosts = {found.object.name}
+        is_node = any(it.place == found.object.name for it in machine.manifest.service)
+        hosts = {found.object.name if is_node else found.object.node}
     elif found is not None and not found.service:
         hosts = {found.object.node}
     blamed |= {it.name for it in machine.manifest.service if it.place in hosts}

@@ -266,7 +266,7 @@ def _build_failure(
         *failed_checks(incident, account, window),
         *_cause(account),
         *_findings(account),
-        *(_failover(account) if stage is not NotificationStage.MENDING else ()),
+        *(_failover(account) if stage is NotificationStage.PEOPLE else ()),
         *_evidence(account, evidence),
         *_log_line(incident, account, window, now_ms),
         NotificationField(

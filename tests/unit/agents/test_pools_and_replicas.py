@@ -1,0 +1,116 @@
+"""Five agents handle an exhausted pool, a stale replica and a lost primary."""
+
+from msgspec.structs import replace
+
+from engine.checks.datastores.fix_targets import SignalRight
+from engine.checks.datastores.pools import (
+    POOL_EXHAUSTED,
+    Pool,
+    PooledClient,
+    PoolHistory,
+    stalled_holder_findings,
+)
+from engine.checks.datastores.replication import REPLICATION
+from engine.checks.datastores.roles import Role, StoreRole
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.standby import PRIMARY_LOST, Standby, StandbyHistory
+from engine.checks.datastores.store import Store
+from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.checks.tracking import ReportBuilder
+from engine.core.types import RestartService, StopQuery
+from engine.symptoms.full_databases import restarts_full_database
+from tests.unit.agents.checked_site import DB, REDIS, WEB, WIKI, Site
+from tests.unit.agents.test_database_fixes import HOLDER, DatabaseSite
+from tests.unit.incidents.views.findings_site import ShownSite
+
+POOLER = REDIS
+"""Any store that ``web`` calls can stand for the pooler."""
+POOL = Pool(
+    pooler=POOLER,
+    name="shop/shop",
+    is_full=True,
+    holders=tuple(PooledClient(backend=it, request_ms=20_000) for it in range(1, 11)),
+    waiting=6,
+    wait_ms=2_000,
+)
+EXPORTS = [
+    replace(HOLDER, id=it, application="export", address="10.0.0.12", pooler=POOLER)
+    for it in range(1, 11)
+]
+
+
+def held(right):
+    (found,) = stalled_holder_findings(Store(DB, StoreType.POSTGRES), [POOL], EXPORTS, right)
+    return found
+
+
+def exhaust(right):
+    site = DatabaseSite()
+    site.fail_users()
+    site.find(POOL_EXHAUSTED, POOLER)
+    site.findings["held"] = replace(held(right), since_ms=site.now_ms)
+    site.run(20)
+    return site
+
+
+def is_futile(site, service):
+    action = RestartService(service, site.windows[0].status(service).generation)
+    return restarts_full_database(action, site.windows[0], site.now_ms)
+
+
+def test_the_idle_transactions_that_hold_a_pool_are_ended():
+    actions = exhaust(SignalRight.ALL).awaited.actions
+    assert [(type(it), it.service, it.end_session) for it in actions] == [(StopQuery, DB, True)] * 4
+
+
+def test_without_consent_nothing_is_proposed_and_no_caller_is_restarted():
+    site = exhaust(SignalRight.NONE)
+    assert (site.actions, site.cause.service) == ([], DB)
+    assert [is_futile(site, it) for it in (POOLER, WEB, WIKI)] == [True, True, False]
+
+
+def test_a_busy_pool_is_not_exhausted_and_a_stalled_one_outlasts_its_waiters():
+    history = PoolHistory()
+    busy = replace(POOL, holders=(PooledClient(request_ms=0), *POOL.holders))
+    unwanted = replace(POOL, waiting=0, wait_ms=0)
+    readings = ((busy, 0), (unwanted, 1), (POOL, 2), (unwanted, 20), (unwanted, 40))
+    exhausted = [bool(history.exhausted([it], at_s * 1_000)) for it, at_s in readings]
+    assert exhausted == [False, False, True, True, False]
+
+
+def test_the_address_of_the_client_at_fault_is_not_redacted():
+    builder = ReportBuilder(lambda it: it.replace("10.0.0.12", "<ip>"), lambda _: False)
+    assert "export on 10.0.0.12" in builder._cleaned(held(SignalRight.NONE)).summary
+
+
+def test_a_stale_replica_that_applications_read_pages_and_is_not_restarted():
+    site = Site(checks=CHECKS)
+    site.find(REPLICATION, DB, object=CheckedObject("replica", DB))
+    site.run(30)
+    assert (site.council.severity_of(site.incidents[0].key), site.actions) == (2, [])
+
+
+def test_a_lost_primary_opens_no_incident_and_prevents_a_restart_of_the_replica():
+    site = Site(checks=CHECKS)
+    site.find(PRIMARY_LOST, DB, severity=FindingSeverity.WARNING)
+    site.run(30)
+    assert site.incidents == []
+    assert is_futile(site, DB)
+
+
+def test_the_page_about_a_primary_has_the_replica_and_the_promote_command(tmp_path):
+    site = ShownSite(tmp_path)
+    site.find(CHECKS["disk.full"], object=CheckedObject("mount", "/"), affected=(DB,))
+    site.run(30)
+    assert "Failover" not in {it.label for it in site.problem.facts}
+
+    standby = Standby(upstream="db:5432", is_primary_up=False, replayed_ms=1_800_000_000_000)
+    store = Store("copy", StoreType.POSTGRES, ("psql",))
+    lost = StandbyHistory().findings(store, standby, (), site.now_ms, once=False)
+    roles = (StoreRole(DB, Role.PRIMARY, "7"), StoreRole("copy", Role.REPLICA, "7"))
+    site.texts.see(CheckReport(at_ms=site.now_ms, node="db2", findings=tuple(lost), roles=roles))
+    facts = {it.label: it.words for it in site.problem.facts}
+    assert "2027-01-15 08:00:00 UTC" in facts["Failover"]
+    assert facts["Failover"].endswith("(on node db2)")
+    assert facts["Promote command"] == "psql -c 'SELECT pg_promote()'"
