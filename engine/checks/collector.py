@@ -5,7 +5,6 @@ from collections.abc import Callable
 
 import msgspec
 
-from engine.checks.datastores.roles import StoreRole
 from engine.checks.model import (
     CheckFinding,
     CollectorStatus,
@@ -13,6 +12,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap

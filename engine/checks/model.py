@@ -4,8 +4,8 @@ from enum import IntEnum, StrEnum
 
 import msgspec
 
-from engine.checks.datastores.roles import StoreRole
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from engine.checks.collector import Collector, CollectorResult, RequestChain
-from engine.checks.datastores.roles import StoreRole
 from engine.checks.model import (
     MAX_FINDINGS,
     MAX_ROUTES,
@@ -20,6 +19,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets

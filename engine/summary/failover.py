@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
-from engine.checks.datastores.roles import primaries_of
 from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.checks.model import MAX_FINDINGS, CheckReport
+from engine.checks.store_roles import primaries_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState

@@ -11,12 +11,12 @@ from engine.checks.datastores.pools import (
     stalled_holder_findings,
 )
 from engine.checks.datastores.replication import REPLICATION
-from engine.checks.datastores.roles import Role, StoreRole
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.standby import PRIMARY_LOST, Standby, StandbyHistory
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
 from engine.checks.registry import CHECKS
+from engine.checks.store_roles import Role, StoreRole
 from engine.checks.tracking import ReportBuilder
 from engine.core.types import RestartService, StopQuery
 from engine.symptoms.full_databases import restarts_full_database

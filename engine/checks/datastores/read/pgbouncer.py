@@ -25,8 +25,8 @@ from engine.checks.datastores.read.base import StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.read.processes import find_server
-from engine.checks.datastores.roles import Role, StoreRole
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.checks.store_roles import Role, StoreRole
 
 _Row = dict[str, Any]
 _REJECTIONS = ("not allowed", "authentication failed", "no such user", "login rejected")

@@ -46,12 +46,12 @@ from engine.checks.datastores.replication import (
     ReplicationLink,
     ReplicationState,
 )
-from engine.checks.datastores.roles import Role, StoreRole
 from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
 from engine.checks.datastores.standby import PRIMARY_LOST, StandbyHistory
 from engine.checks.model import CheckedObject, CollectorStatus
+from engine.checks.store_roles import Role, StoreRole
 from engine.checks.wording import listed
 
 MAX_WAITERS = 200
