@@ -86,6 +86,11 @@ def _is_application(session: Session) -> bool:
     return is_recent and not is_tool and not _MONITORING.search(session.statement)
 
 
+def _call(store: Store, function: str) -> str:
+    """Return the command that calls a function. Redaction would take a single quote for a literal."""
+    return f'{store.command("-c")} "SELECT {function}()"'
+
+
 def _last_replay(standby: Standby) -> str:
     if not standby.replayed_ms:
         return "It has replayed no transaction since its start."
@@ -104,7 +109,7 @@ def _lost_primary(store: Store, standby: Standby) -> list[CheckFinding]:
             f"The replica {store.service} has lost its primary {standby.upstream}. "
             f"{_last_replay(standby)} A failover loses later writes. Fence the old primary first, "
             "so that it cannot come back, and only then promote the replica.",
-            details=[store.sql("SELECT pg_promote()")],
+            details=[_call(store, "pg_promote")],
             about=CheckedObject("primary", standby.upstream),
             address=standby.upstream.rpartition(":")[0],
             command=store.sql("SELECT pg_last_xact_replay_timestamp(), pg_last_wal_receive_lsn()"),
@@ -121,7 +126,7 @@ def _not_following(store: Store, standby: Standby, *, is_used: bool) -> list[Che
         is_stale, command = standby.has_backlog, "SELECT pg_is_wal_replay_paused()"
         summary = (
             f"WAL replay is paused on the replica {name}. To resume it, run "
-            f"`{store.sql('SELECT pg_wal_replay_resume()')}` there."
+            f"`{_call(store, 'pg_wal_replay_resume')}` there."
         )
     elif not standby.is_streaming:
         # Without a test of the primary, the replica may be healthy and the primary dead.

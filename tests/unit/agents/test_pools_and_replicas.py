@@ -18,8 +18,11 @@ from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.tracking import ReportBuilder
-from engine.core.types import RestartService, StopQuery
+from engine.core.types import RestartService, SignalId, SignalKind, StopQuery
 from engine.symptoms.full_databases import restarts_full_database
+from engine.symptoms.replication_logs import logs_only_replication
+from engine.telemetry.log_redaction import redact_example
+from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import DB, REDIS, WEB, WIKI, Site
 from tests.unit.agents.test_database_fixes import HOLDER, DatabaseSite
 from tests.unit.incidents.views.findings_site import ShownSite
@@ -79,9 +82,14 @@ def test_a_busy_pool_is_not_exhausted_and_a_stalled_one_outlasts_its_waiters():
     assert exhausted == [False, False, True, True, False]
 
 
-def test_the_address_of_the_client_at_fault_is_not_redacted():
-    builder = ReportBuilder(lambda it: it.replace("10.0.0.12", "<ip>"), lambda _: False)
-    assert "export on 10.0.0.12" in builder._cleaned(held(SignalRight.NONE)).summary
+def test_redaction_keeps_the_address_at_fault_and_the_commands():
+    store = Store(DB, StoreType.POSTGRES, ("sudo", "-u", "postgres", "psql"))
+    findings = [held(SignalRight.NONE)]
+    for it in (Standby(upstream="10.0.0.1:5432", is_primary_up=False), Standby(is_paused=True)):
+        findings += StandbyHistory().findings(store, it, (), 0, once=True)
+    builder = ReportBuilder(redact_example, lambda _: False)
+    assert [builder._cleaned(it) for it in findings] == findings
+    assert "export on 10.0.0.12" in findings[0].summary
 
 
 def test_a_stale_replica_that_applications_read_pages_and_is_not_restarted():
@@ -113,4 +121,19 @@ def test_the_page_about_a_primary_has_the_replica_and_the_promote_command(tmp_pa
     facts = {it.label: it.words for it in site.problem.facts}
     assert "2027-01-15 08:00:00 UTC" in facts["Failover"]
     assert facts["Failover"].endswith("(on node db2)")
-    assert facts["Promote command"] == "psql -c 'SELECT pg_promote()'"
+    assert facts["Promote command"] == 'psql -c "SELECT pg_promote()"'
+
+
+def test_only_the_retries_of_a_replica_are_left_to_the_checks():
+    site = Site(checks=CHECKS)
+
+    def is_left_after(template):
+        site.windows[0].add(LogObservation(site.now_ms, DB, "critical", template, 5))
+        return logs_only_replication(site.windows[0], SignalId(DB, SignalKind.LOGS), site.now_ms)
+
+    assert is_left_after("FATAL: could not connect to the primary server")
+    assert not is_left_after("FATAL: role <text> is not permitted to log in")
+    site.find(REPLICATION, DB, severity=FindingSeverity.INFO)
+    site.run(1)
+    assert is_left_after("FATAL: role <text> is not permitted to log in")
+    assert not is_left_after("PANIC: could not write to file")

@@ -108,7 +108,7 @@ def test_a_dead_primary_blames_no_replica_and_yields_the_promote_command(pair):
     (shown,) = orphaned_replicas({"main"}, (), reports)
     assert "Fence the old primary first" in shown.statement
     assert shown.statement.endswith("(on node two)")
-    assert shown.details[0].endswith(f"psql -p {pair.port} -c 'SELECT pg_promote()'")
+    assert shown.details[0].endswith(f'psql -p {pair.port} -c "SELECT pg_promote()"')
     assert orphaned_replicas({"web"}, (), reports) == []
     assert is_replica(
         locate("db", StoreType.POSTGRES, DatastoreConfig(), pair.monitor.services, None)
