@@ -13,6 +13,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.reachability import PathProbe
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
@@ -106,6 +107,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
     """The part of the machine's usage that this collector measures."""
+    role: StoreRole | None = None
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     system_map: SystemMap | None = None

@@ -6,6 +6,7 @@ import msgspec
 
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.reachability import PathProbe
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
@@ -104,6 +105,8 @@ class SessionTarget(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """The number of the client's connections that may be closed."""
     queries: tuple[CheckedObject, ...] = ()
     """The client's sessions whose long read-only queries may be cancelled."""
+    transactions: tuple[CheckedObject, ...] = ()
+    """The client's sessions whose idle read-only transactions hold a pool, and may be ended."""
     store_type: str = ""
     """``postgres`` or ``mysql``, which decides the statement that ends a session."""
 
@@ -142,6 +145,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     chain: tuple[str, ...] = ()
     """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
     client_block: ClientBlock | None = None
+    address: str = ""
+    """The IP address of the client or server at fault. It is not redacted in the finding's texts."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:
@@ -223,6 +228,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The node's name. Empty for the engine's own machine."""
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage = HostUsage()
+    roles: tuple[StoreRole, ...] = ()
+    """The last known role of each database server and pooler, even if it cannot be read now."""
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     system_map: SystemMap | None = None

@@ -20,6 +20,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.reachability import PathProbe
+from engine.checks.store_roles import StoreRole
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
@@ -48,6 +49,7 @@ class _CollectorState:
     unavailable: tuple[CollectorStatus, ...] = ()
     routes: tuple[RouteReading, ...] = ()
     usage: HostUsage | None = None
+    role: StoreRole | None = None
     failed: tuple[FailedRequests, ...] = ()
     sockets: tuple[ServiceSockets, ...] = ()
     sites: tuple[SiteHealth, ...] = ()
@@ -99,6 +101,7 @@ class ReportBuilder:
         state.walked_ms, state.paths = result.walked_ms, result.paths
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
+        state.role = result.role or state.role
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
         failed = tuple(it for it in result.failed if (it.service, it.name) not in ignored)
         state.failed, state.sockets = failed[:MAX_READINGS], result.sockets[:MAX_READINGS]
@@ -141,6 +144,7 @@ class ReportBuilder:
             traffic=tuple(totals for it in working for totals in it.traffic),
             routes=tuple(route for it in working for route in it.routes),
             usage=_combined(it.usage for it in working if it.usage is not None),
+            roles=tuple(it.role for it in self._states.values() if it.role is not None),
             failed=tuple(reading for it in working for reading in it.failed),
             sockets=tuple(reading for it in working for reading in it.sockets),
             system_map=self.system_map,
@@ -166,13 +170,13 @@ class ReportBuilder:
         is_safe = len(command) <= MAX_TEXT_CHARS and command.isprintable()
         name = "".join(it for it in finding.object.name[:MAX_NAME_CHARS] if it.isprintable())
         # Nobody can stop a flood without the client's address.
-        kept = parse_address(name) if finding.check == SATURATION.id else ""
+        kept = parse_address(name if finding.check == SATURATION.id else finding.address)
         return replace(
             finding,
             object=replace(finding.object, name=name),
             summary=self._text(finding.summary, kept),
             session=finding.session
-            and replace(finding.session, description=self._text(finding.session.description)),
+            and replace(finding.session, description=self._text(finding.session.description, kept)),
             next_command=command if is_safe else "",
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
