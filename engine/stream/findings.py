@@ -12,6 +12,7 @@ class FindingObject(msgspec.Struct, frozen=True):
     name: str
 
 
+_NAME_THEIR_HOSTS = ("host.down", "host.isolated", "network.path")
 DEGRADED_CHECK = "workload.degraded"
 """The ``check`` of a warning that comes from a Kubernetes finding."""
 
@@ -42,7 +43,7 @@ class ShownFinding(msgspec.Struct, frozen=True):
     @property
     def statement(self) -> str:
         """The summary without a final full stop, followed by the node if it is another machine."""
-        return statement_of(self.summary, self.node)
+        return statement_of(self.summary, "" if self.check in _NAME_THEIR_HOSTS else self.node)
 
 
 def statement_of(summary: str, node: str) -> str:

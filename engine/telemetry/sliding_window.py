@@ -771,6 +771,11 @@ class SlidingWindow:
         """Check whether ``service`` has any health check results."""
         return bool(self._health.get(ServiceName(service), ()))
 
+    def last_answer_ms(self, service: str) -> int:
+        """Return the time of the newest health check of ``service``, or 0 if there is none."""
+        ring = self._health.get(ServiceName(service), ())
+        return ring[-1].at_ms if ring else 0
+
     def answers(self, service: str, from_ms: int, to_ms: int) -> list[HealthCheckResult]:
         """Return the health check results of ``service`` in ``from_ms..to_ms``, oldest first.
 

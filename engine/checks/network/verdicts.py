@@ -117,8 +117,8 @@ def _host_down(
         check=HOST_DOWN.id,
         severity=FindingSeverity.CRITICAL,
         object=CheckedObject("host", node or "engine"),
-        summary=f"Host {host.name} is down or cut off: it sends no reports, and {watchers} "
-        f"cannot reach it. It runs {_listed(host.services)}.",
+        summary=f"Host {host.name}, which runs {_listed(host.services)}, is down: it sends no "
+        f"reports, and is unreachable from {watchers}.",
         next_command=shlex.join(("ping", "-c", "3", _host_of(sightings[0].probe))),
         affected=host.services,
         details=_matrix(sightings, machines),
@@ -160,7 +160,7 @@ def _path(
         severity=FindingSeverity.CRITICAL,
         object=CheckedObject("path", f"{seen.node or 'engine'}/{probe.node or 'engine'}:{port}"),
         summary=f"{source} cannot reach {probe.service} on {target} ({probe.address}: "
-        f"{probe.outcome}), but {control}. Check the firewall and the network path between them.",
+        f"{probe.outcome}), but {control}. A firewall or the network is at fault.",
         next_command=shlex.join(("nc", "-zvw", "3", _host_of(probe), port)),
         service=probe.service,
         affected=probe.callers,

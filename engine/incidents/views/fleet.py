@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from engine.checks.network.catalogue import HOST_DOWN
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import (
@@ -166,7 +167,7 @@ def _service_row(
         note = "user probe fails"
     if not work and health in (Health.WARN, Health.BROKEN):
         note = with_failed_check(note, window, spec.name, now_ms)
-    if spec.place and _is_node_silent(spec.name, window, now_ms):
+    if spec.place and _is_node_silent(spec, window, now_ms):
         health, note, work = Health.UNKNOWN, f"{spec.place} is unreachable", ""
     run = status.generation if status is not None else None
     return ServiceRow(
@@ -185,11 +186,16 @@ def _service_row(
     )
 
 
-def _is_node_silent(name: str, window: SlidingWindow, now_ms: int) -> bool:
+def _is_node_silent(spec: ServiceSpec, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether a remote service has no recent status or health check, so its state is unknown."""
-    return not (
-        window.knows_status(name, now_ms) or window.answers(name, now_ms - NODE_SILENT_MS, now_ms)
+    if window.knows_status(spec.name, now_ms):
+        return False
+    since_ms = now_ms - NODE_SILENT_MS
+    is_down = any(
+        it.check.id == HOST_DOWN.id and spec.name in it.affected
+        for it in window.checks.current(now_ms)
     )
+    return is_down or window.last_answer_ms(spec.name) < since_ms
 
 
 def _health(
