@@ -42,6 +42,11 @@ class PeerWait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_connecting: bool = False
     """Whether the server does not even answer connection attempts."""
 
+    @property
+    def is_external(self) -> bool:
+        """Whether the server has a TCP address, and is not monitored."""
+        return not self.service and ":" in self.address
+
 
 class ServiceSockets(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the kernel shows about the sockets of one running service."""

@@ -135,7 +135,7 @@ def collect_evidence(
         ),
         has_piling_queries=not window.checks.emerging(BLOCKED.id, now_ms).isdisjoint(needed)
         and not any(window.dead_for(it, now_ms)[0] for it in needed),
-        has_unanswered_probes=not window.checks.undecided_paths(now_ms).isdisjoint(needed),
+        has_unanswered_peer=not window.checks.undecided_waits(now_ms).isdisjoint(needed),
         has_expiring_certificate=any(it.certificate_fix for it in own_findings),
         agreed=current_hypotheses(incident),
         last_agreed=last_agreed,

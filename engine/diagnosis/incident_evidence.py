@@ -83,8 +83,8 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a suspect has changed, and the orchestrator shows what now blocks its requests."""
     has_piling_queries: bool = False
     """Whether queries are piling up in a database that the affected services need, and all are alive."""
-    has_unanswered_probes: bool = False
-    """Whether a needed service has just stopped answering another machine, and no finding shows why."""
+    has_unanswered_peer: bool = False
+    """Whether a needed service does not answer another machine or waits for a third party, without a finding."""
     has_expiring_certificate: bool = False
     """Whether one of the incident's findings is a certificate that can be replaced."""
     agreed: tuple[Hypothesis, ...] = ()

@@ -115,7 +115,7 @@ WAIT_TEXTS = {
     WaitReason.READINGS: "readings that may justify a safer fix are due",
     WaitReason.STARTUP: "the suspect is starting or is being deployed",
     WaitReason.WALK: "the walk along the failing request has not ended",
-    WaitReason.REACHABILITY: "a host does not answer, and the probes of the others may show why",
+    WaitReason.REACHABILITY: "a host or a third party does not answer, and a check may confirm that",
 }
 _PAUSING = frozenset(
     {

@@ -36,7 +36,7 @@ def _wait_for_direct_evidence(decision: Decision, evidence: Evidence) -> Wait | 
     opened_ms = evidence.now_ms - evidence.open_for_ms
     if evidence.has_piling_queries and evidence.open_for_ms < LOCK_WAIT_MS:
         return Wait(WaitReason.LOCK_FINDING, opened_ms + LOCK_WAIT_MS)
-    if evidence.has_unanswered_probes and evidence.open_for_ms < LOCK_WAIT_MS:
+    if evidence.has_unanswered_peer and evidence.open_for_ms < LOCK_WAIT_MS:
         return Wait(WaitReason.REACHABILITY, opened_ms + LOCK_WAIT_MS)
     if evidence.has_expiring_certificate:
         return None  # No verdict changes the fix, and the certificate may expire meanwhile.

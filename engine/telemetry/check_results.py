@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from engine.checks.datastores.redis import UNSAVED
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.host.disks import FULL
+from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import (
     MAX_FINDINGS,
     Check,
@@ -202,11 +203,21 @@ class CheckResults:
                 found.setdefault(digest, it)
         self._of_network = found
 
-    def undecided_paths(self, now_ms: int) -> set[str]:
-        """Return the services that have just stopped answering a machine, and have no finding yet."""
-        current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
-        decided = (name for it in self._of_network.values() for name in (it.service, *it.affected))
-        return undecided_services(current).difference(decided)
+    def undecided_waits(self, now_ms: int) -> set[str]:
+        """Return the services that do not answer a machine or wait for a third party, and have no finding."""
+        current = [it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS]
+        waiting = {
+            it.service
+            for report in current
+            for it in report.sockets
+            if it.listens and it.waits_for and it.waits_for.is_external
+            if report.has_cleared(UNRESPONSIVE.id, it.service)
+        }
+        found = [it for it in self.critical(now_ms) if it.is_network or it.check is UNRESPONSIVE]
+        if any(it.check is UNRESPONSIVE for it in found):
+            waiting.clear()
+        decided = (name for it in found for name in (it.service, *it.affected))
+        return (undecided_services(current) | waiting).difference(decided)
 
     def _note_unsaved(self, report: CheckReport, manifest: Manifest) -> None:
         for service in [it for it in self.unsaved if report.has_cleared(UNSAVED.id, it)]:
