@@ -46,6 +46,8 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Other paths to probe for some sites. The first entry that matches a site applies."""
     map: bool = True
     """Whether to map the machine, and to check the sites, ports and external dependencies on that map."""
+    share_diagnostics: bool = True
+    """On a node: whether the engine may ask for redacted log lines, sessions, requests, processes and walks."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check, a repeated name and an invalid address."""

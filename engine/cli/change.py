@@ -14,7 +14,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, run_remotely
 from engine.cli.incident import STDOUT, default_data_dir, terminal_width
 from engine.cli.report import since_ms
-from engine.cli.service_argument import service_argument
+from engine.cli.service_argument import entry_for, service_argument
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
@@ -144,14 +144,13 @@ def as_json(value: object) -> str:
 
 
 def _list(paths: DataPaths, args: argparse.Namespace) -> None:
+    args.service = args.service and _known_service(paths, args.service)
     matches = (
         it
         for it in logged_changes(paths.engine_ledger, args.service, args.since, args.until)
         if args.kind in (None, it.kind) and args.verdict in (None, it.verdict)
     )
     found = list(islice(matches, args.limit or None))
-    if args.service and not found:
-        _require_service(paths, args.service)
     if args.json is not None:
         if args.json == STDOUT:
             print(as_json(found))
@@ -173,20 +172,21 @@ def _list(paths: DataPaths, args: argparse.Namespace) -> None:
         print(f"Note: {plain(sentence)}", file=notes)
 
 
-def _require_service(paths: DataPaths, name: str) -> None:
-    """Reject an unknown service, so that a misspelled name does not look like one without changes."""
+def _known_service(paths: DataPaths, name: str) -> str:
+    """Return the entry for ``name``. A misspelled name must not look like one without changes."""
     from engine.incidents.postmortem.history import IncidentHistory
 
     if next(logged_changes(paths.engine_ledger, name, page=1), None) is not None:
-        return
+        return name
     history = IncidentHistory(paths.engine_ledger)
     try:
-        known = [it.name for it in history.fleet.service]
+        known, name = [it.name for it in history.fleet.service], entry_for(history.fleet, name)
     finally:
         history.close()
     if name not in known:
         message = f"unknown service {name!r}. To list the services, run: {COMMAND} fleet show"
         raise CommandError(message, exit_code=2)
+    return name
 
 
 def _table(changes: Sequence[ShownChange], width: int) -> Iterator[str]:

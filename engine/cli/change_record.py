@@ -6,10 +6,11 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.change_client import SUBMIT_TIMEOUT_S, ChangeClient, Progress
-from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_selection import add_engine_arguments
+from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.service_argument import service_argument
-from engine.cli.submit import submit_and_wait
+from engine.cli.submit import resolve_service, submit_and_wait
 from engine.consensus.cluster.operator_requests import DescribeChangeRequest
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeDeclared, ChangeKind, CommandId, ServiceName
@@ -65,12 +66,13 @@ def run(args: argparse.Namespace) -> int:
             "NAME seems to contain a secret, and the ledger would keep it. Leave the value out"
         )
         raise CommandError(message, exit_code=2)
-    where = select_engine(args)
+    where = select_engine_or_node(args)
     run_engine_request(lambda: _record(OperatorClient(where), args))
     return 0
 
 
 async def _record(client: OperatorClient, args: argparse.Namespace) -> None:
+    args.service = await resolve_service(client, args.service)
     at_ms = (await ChangeClient(client, Progress()).status(args.service)).now_ms
     signed: list[ChangeDeclared] = []
 

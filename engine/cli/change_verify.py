@@ -10,11 +10,13 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.change_client import POLL_INTERVAL_S, ChangeClient, Progress
 from engine.cli.change_undo import describe_result
-from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_selection import add_engine_arguments
+from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.report import since_ms
 from engine.cli.service_argument import service_argument
+from engine.cli.submit import resolve_service
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeVerdict
 from engine.incidents.change_status import ChangeStatus
@@ -88,11 +90,13 @@ def run(args: argparse.Namespace) -> int:
     """
     if args.change == "":
         raise CommandError("--change is empty. Give the id of a change", exit_code=2)
-    where, verdicts = select_engine(args), list[str]()
+    where, verdicts = select_engine_or_node(args), list[str]()
 
     async def verify_and_report() -> None:
         progress = Progress()
-        client = ChangeClient(OperatorClient(where), progress)
+        operator = OperatorClient(where)
+        args.service = await resolve_service(operator, args.service)
+        client = ChangeClient(operator, progress)
         verdicts.append(await _verify_and_report(client, progress, args))
 
     try:

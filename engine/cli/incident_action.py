@@ -81,6 +81,7 @@ def run(args: argparse.Namespace) -> int:
 
 async def request_action(client: IncidentClient, args: argparse.Namespace) -> int:
     """Show the selected action, ask for confirmation, request the action and return the exit code."""
+    args.service = await client.entry_for(args.service)
     before = await client.status(args.service)
     require_manual_commands(before)
     if not before.actions:

@@ -5,7 +5,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.change_client import SUBMIT_TIMEOUT_S
 from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import OperationFactory, submit_and_wait
+from engine.cli.submit import OperationFactory, resolve_service, submit_and_wait
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.core.installation import COMMAND
 from engine.core.types import IncidentClosedManually, ManualResolution
@@ -33,6 +33,10 @@ class IncidentClient:
             raise CommandError(
                 f"the engine's reply is invalid ({error}); update the engine"
             ) from None
+
+    async def entry_for(self, name: str) -> str:
+        """Return the fleet's entry that a SERVICE argument stands for."""
+        return await resolve_service(self._client, name)
 
     async def submit(self, make: OperationFactory) -> None:
         """Submit a command and wait until the ledger has accepted it.

@@ -124,6 +124,7 @@ async def _declare(client: IncidentClient, args: argparse.Namespace) -> str:
     status = await client.status()
     require_manual_commands(status)
     subject = args.service or status.subjects[0]
+    subject = subject if subject in status.subjects else await client.entry_for(subject)
     if subject not in status.subjects:
         more = ", …" if len(status.subjects) > MAX_NAMED else ""
         raise CommandError(

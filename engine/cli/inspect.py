@@ -88,6 +88,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.changes.machine.recent import describe_host_changes
     from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
     from engine.checks.settings import ChecksConfig
+    from engine.cli.fleet_walk import find_fleet_walker
     from engine.config.loader import read_settings
     from engine.core.codec import Malformed
     from engine.server.inspection import inspect_machine
@@ -105,7 +106,9 @@ def run(args: argparse.Namespace) -> int:
     accounts = find_credentials_dir(args.config)
     config, target = replace(config, ignore=ignore), getattr(args, "target", "")
     try:
-        found = asyncio.run(inspect_machine(config, supervisord, accounts, target))
+        found = asyncio.run(
+            inspect_machine(config, supervisord, accounts, target, find_fleet_walker())
+        )
     except Malformed as error:
         raise CommandError(printable(str(error)), exit_code=COULD_NOT_RUN) from None
     names = [it.name for it in found.services]

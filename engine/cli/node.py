@@ -17,7 +17,7 @@ from engine.cli.node_report import move_warnings, node_table
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.service_argument import service_argument
+from engine.cli.service_argument import entry_for, service_argument
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -251,6 +251,7 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
     places = {ENGINE: ""} | {str(name): at for name, at in standing.posts.items() if at}
     if place not in places:
         raise CommandError(f"unknown node {place!r}. Known nodes: {', '.join(places)}", exit_code=2)
+    service = entry_for(fleet, service)
     if fleet.spec(ServiceName(service)) is None:
         raise CommandError(f"unknown service {service!r}", exit_code=2)
     # While both copies exist, the new one has the node's name as a suffix.
@@ -314,7 +315,7 @@ def _check_permit(args: argparse.Namespace) -> None:
 
 async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
     standing = await fetch_config_status(asking)
-    fleet, service = standing.fleet, ServiceName(args.service)
+    fleet, service = standing.fleet, ServiceName(entry_for(standing.fleet, args.service))
     spec = fleet.spec(service)
     if spec is None or not spec.place:
         at = ", ".join(str(it.name) for it in fleet.service if it.place) or "none"

@@ -10,6 +10,7 @@ from engine.cli import CommandError
 from engine.consensus.cluster.operator_requests import OperatorRequest, sign_operator_request
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.core.types import AuthorId, CommandId, Digest, Operation
@@ -17,7 +18,7 @@ from engine.remediation.actuator.freeze_socket import send_freeze_command
 from engine.remediation.actuator.socket_reply import parse_reply
 from engine.stream.commands import Operator
 from engine.stream.link import EngineUnavailable
-from engine.stream.remote import RemoteEngine
+from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import ABOUT_REQUEST, SignedCommand
 
 __all__ = ["POLL_INTERVAL_S", "RESUBMIT_AFTER_S", "OperatorClient", "run_engine_request"]
@@ -25,6 +26,7 @@ __all__ = ["POLL_INTERVAL_S", "RESUBMIT_AFTER_S", "OperatorClient", "run_engine_
 POLL_INTERVAL_S = 0.25
 _CONTROL_ESCAPES = re.compile(r"\\(?:[bfr]|u00(?:[01]\w|7f|[89]\w))|(\\.)", re.IGNORECASE)
 """Matches a JSON-escaped terminal control character. Group 1 matches any other escape."""
+_NODE_COUNTER_OFFSET = 500_000 + secrets.randbelow(400_000)
 RESUBMIT_AFTER_S = 5.0
 """A command that is not in the log after this time is signed again, since the epoch may have changed."""
 
@@ -48,6 +50,11 @@ class OperatorClient:
         )
 
     @property
+    def is_node(self) -> bool:
+        """Whether the client signs with a node's key instead of an operator's."""
+        return isinstance(self._where, RemoteEngine) and self._where.is_node
+
+    @property
     def now_ms(self) -> int:
         """The current Unix time in milliseconds, for signed messages."""
         return self._clock.unix_ms()
@@ -63,6 +70,9 @@ class OperatorClient:
         share one key, so each holds a lock until that millisecond has passed, which keeps the IDs
         unique.
         """
+        if self.is_node:
+            # The node's process numbers its submissions in nanoseconds, and lower numbers are dropped.
+            return self.operator.order(make, 1_000_000 * self.now_ms + _NODE_COUNTER_OFFSET)
         if isinstance(self._where, RemoteEngine):
             return self.operator.order(make, self.now_ms)
         import fcntl  # Not available on Windows, where no engine runs.
@@ -97,7 +107,19 @@ class OperatorClient:
 async def _ask_remote_engine(afar: RemoteEngine, signed: bytes) -> str:
     """Send a signed request to a remote engine and return the reply without control characters."""
     name = secrets.token_hex(8)
-    reply = await afar.say(lambda: SignedCommand(name, signed, about=ABOUT_REQUEST))
+    try:
+        reply = await afar.say(lambda: SignedCommand(name, signed, about=ABOUT_REQUEST))
+    except EngineUnavailable as error:
+        if not afar.is_node or isinstance(error, NotAdmitted):
+            raise
+        raise EngineUnavailable(
+            f"the engine is unreachable ({error}). To see what this node knows, run: {COMMAND} "
+            f"status. To stop all fixes without the engine, run: {COMMAND} freeze"
+        ) from None
+    if afar.is_node and "not signed by an operator" in reply.reason and not reply.accepted:
+        raise CommandError(
+            "the engine's release does not accept this from a node; upgrade the engine"
+        )
     if not reply.accepted:
         raise CommandError(reply.reason)
     return _CONTROL_ESCAPES.sub(lambda found: found[1] or " ", reply.reason)

@@ -7,11 +7,13 @@ import argparse
 from datetime import datetime
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_selection import add_engine_arguments
+from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.service_argument import service_argument
-from engine.cli.submit import fetch_config_status, submit_and_wait
+from engine.cli.service_argument import entry_for, service_argument
+from engine.cli.submit import fetch_config_status, own_node, resolve_service, submit_and_wait
+from engine.consensus.state_machine.maintenance_windows import MAX_NODE_WINDOW_MS
 from engine.core.codec import Malformed
 from engine.core.durations import parse_duration_s
 from engine.core.types import MAX_TEXT, CommandId, MaintenanceEnded, MaintenanceStarted, ServiceName
@@ -102,7 +104,7 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The engine does not respond, or the state machine rejects the command.
     """
-    where = select_engine(args)
+    where = select_engine_or_node(args)
     if len(args.why) > MAX_TEXT:
         raise CommandError(f"--reason has {len(args.why)} characters; the limit is {MAX_TEXT}")
     run_engine_request(lambda: _pause(OperatorClient(where), args.service, args.span, args.why))
@@ -111,6 +113,12 @@ def run(args: argparse.Namespace) -> int:
 
 async def _pause(asking: OperatorClient, services: list[str], for_s: int, why: str) -> None:
     if services:
+        if asking.is_node and 1_000 * for_s > MAX_NODE_WINDOW_MS:
+            raise CommandError(
+                "a node's key may start a maintenance window of at most 24 hours. Shorten --for, "
+                "or run the command on the engine's host"
+            )
+        services = [await resolve_service(asking, it) for it in services]
         until_ms = asking.now_ms + 1_000 * for_s
 
         def order(command: CommandId) -> MaintenanceStarted:
@@ -127,9 +135,14 @@ async def _pause(asking: OperatorClient, services: list[str], for_s: int, why: s
 
 async def resume(asking: OperatorClient, services: list[str]) -> None:
     """End the maintenance windows of ``services`` early, or all windows if the list is empty."""
-    named = services or sorted((await fetch_config_status(asking)).paused)
+    standing = await fetch_config_status(asking)
+    node = own_node(asking, standing)
+    own = {it.name for it in standing.fleet.service if it.place == node}
+    named = [entry_for(standing.fleet, it, node) for it in services] or sorted(
+        it for it in standing.paused if it in own or not asking.is_node
+    )
     if not named:
-        print("no active maintenance windows")
+        print("no active maintenance windows" + f" on node {node}" * asking.is_node)
         return
 
     def order(command: CommandId) -> MaintenanceEnded:

@@ -2,7 +2,8 @@
 
 import argparse
 
-from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_selection import add_engine_arguments
+from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import resume
 from engine.cli.service_argument import service_argument
@@ -26,6 +27,6 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The engine does not respond, or the state machine rejects the command.
     """
-    where = select_engine(args)
+    where = select_engine_or_node(args)
     run_engine_request(lambda: resume(OperatorClient(where), args.service))
     return 0

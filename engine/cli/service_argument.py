@@ -17,3 +17,15 @@ def service_argument(typed: str) -> str:
     if _MACHINE.fullmatch(typed):
         return typed
     return internal_name(typed) if len(typed) <= 200 and _SPELLING.fullmatch(typed) else typed
+
+
+def entry_for(fleet: "Manifest", name: str, node: str = "") -> str:
+    """Return the entry that ``name`` stands for on ``node``, where a plain name means the local instance.
+
+    An unknown name is returned unchanged, so that the command rejects it.
+    """
+    from engine.consensus.cluster.instances import entry_named
+
+    local = entry_named(fleet, f"{name}@{node}") if node else None
+    found = local or entry_named(fleet, name)
+    return found.name if found is not None else name

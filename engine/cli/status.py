@@ -9,15 +9,19 @@ import sys
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.engine_state import read_state
+from engine.cli.node_selection import select_engine_or_node
 from engine.cli.program import PACKAGE
 from engine.cli.unit_paths import SYSTEM
 from engine.core.installation import COMMAND
+from engine.core.paths import DataPaths
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
+from engine.server.nodes.engine_link import EngineLink
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
+from engine.telemetry.log_redaction import printable
 
 __all__ = ["add_arguments", "run"]
 
@@ -30,7 +34,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Print the status, and return it as the exit code."""
     try:
-        state, error = _read(args), ""
+        where = _select(args)
+        if isinstance(where, EngineLink):
+            return _print_on_node(where, as_json=args.json)
+        state, error = _read(where, args), ""
     except CommandError as failure:
         state, error = ScreenState(), str(failure)
     if args.json:
@@ -42,9 +49,20 @@ def run(args: argparse.Namespace) -> int:
     return fleet_status(state).value
 
 
-def _read(args: argparse.Namespace) -> ScreenState:
+def _print_on_node(link: EngineLink, *, as_json: bool) -> int:
+    from engine.cli.node_status import node_status
+
+    found = node_status(link)
+    if as_json:
+        print(json.dumps(msgspec.to_builtins(found.data), indent=2))
+    else:
+        print(printable("\n".join(found.lines)))
+    return found.exit_code
+
+
+def _select(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     try:
-        where = select_engine(args)
+        return select_engine_or_node(args)
     except CommandError as error:
         if args.connect or not any(SYSTEM.glob(f"{PACKAGE}*-actuator.service")):
             raise
@@ -53,6 +71,9 @@ def _read(args: argparse.Namespace) -> ScreenState:
             if os.geteuid()
             else f"the engine is installed, but not running. Run: systemctl status --all '{PACKAGE}*'"
         ) from error
+
+
+def _read(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> ScreenState:
     engine: EngineLocator | RemoteEngine
     if isinstance(where, RemoteEngine):
         engine, name, advice = where, f"at {where.known.url}", "On its host, run"

@@ -3,12 +3,14 @@
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 import msgspec
 
 from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, OperatorClient
+from engine.cli.service_argument import entry_for
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
 from engine.consensus.cluster.next_epoch import RETRY_HINT
@@ -20,14 +22,20 @@ from engine.consensus.cluster.operator_requests import (
 from engine.consensus.state_machine.authority import required_operator_role
 from engine.core.codec import encode
 from engine.core.installation import COMMAND
+from engine.core.paths import DataPaths
 from engine.core.types import (
     AuthorId,
+    ChangeDeclared,
     CommandId,
     FleetEdited,
     FleetReplaced,
+    MaintenanceEnded,
+    MaintenanceStarted,
     Operation,
     OperatorRole,
 )
+from engine.server.nodes.directories import local_node_dirs
+from engine.stream.saved_engines import SavedEngine
 
 __all__ = [
     "PROGRESS_INTERVAL_S",
@@ -35,7 +43,9 @@ __all__ = [
     "fetch_config_status",
     "fleet_change",
     "is_postponed",
+    "own_node",
     "require_role",
+    "resolve_service",
     "submit_and_wait",
     "wait_for_next_epoch",
 ]
@@ -53,6 +63,44 @@ async def fetch_config_status(asking: OperatorClient, command: str = "") -> Clus
     """Fetch the engine's effective configuration, and the outcome of ``command`` if one is given."""
     answer = await asking.ask(ClusterStatusRequest(*asking.wished(), CommandId(command)))
     return msgspec.json.decode(answer, type=ClusterConfigStatus)
+
+
+async def resolve_service(asking: OperatorClient, name: str) -> str:
+    """Return the fleet's entry that a SERVICE argument stands for on this machine."""
+    standing = await fetch_config_status(asking)
+    return entry_for(standing.fleet, name, own_node(asking, standing))
+
+
+def own_node(asking: OperatorClient, standing: ClusterConfigStatus) -> str:
+    """Return the node of this swarm that this machine is, or "" if it is none."""
+    if asking.is_node:
+        return standing.posts.get(asking.operator.name, "")
+    for directory in local_node_dirs():
+        with suppress(OSError, msgspec.DecodeError):
+            data = DataPaths(directory).node_membership.read_bytes()
+            known = msgspec.json.decode(data, type=SavedEngine)
+            if known.cluster == asking.operator.cluster:
+                return standing.posts.get(known.person, "")
+    return ""
+
+
+def _require_node_right(standing: ClusterConfigStatus, node: str, operation: Operation) -> None:
+    """Raise ``CommandError`` with the remedy if the agents would reject a node's command."""
+    advice = (
+        f"Run the command on the engine's host, or get a key there: {COMMAND} access invite NAME"
+    )
+    if not isinstance(operation, MaintenanceStarted | MaintenanceEnded | ChangeDeclared):
+        raise CommandError(f"a node's key may not do this. {advice}")
+    for name in (
+        (operation.service,) if isinstance(operation, ChangeDeclared) else operation.services
+    ):
+        if (spec := standing.fleet.spec(name)) is None:
+            raise CommandError(f"not a monitored service: {name}")
+        if spec.place != node:
+            raise CommandError(
+                f"{name} runs on {spec.place or 'the engine'}, and the key of {node} may do this "
+                f"only for its own services. {advice}"
+            )
 
 
 def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
@@ -110,8 +158,11 @@ async def submit_and_wait(
             timeout expires.
     """
     # A remote client learns from this response which epoch to sign for.
+    standing = await fetch_config_status(asking)
+    if asking.is_node:
+        _require_node_right(standing, own_node(asking, standing), make(CommandId("")))
     require_role(
-        await fetch_config_status(asking),
+        standing,
         asking.operator.name,
         None if any_role else required_operator_role(make(CommandId(""))),
     )
@@ -126,7 +177,9 @@ async def submit_and_wait(
                 if len(full_epochs) <= MAX_POSTPONEMENTS:
                     deadline = time.monotonic() + within_s
             elif standing.answered and standing.objection:
-                raise CommandError(f"the agents rejected the change: {standing.objection}")
+                is_old = asking.is_node and "not authorized" in standing.objection
+                advice = f". On the engine's host, run: {COMMAND} admin upgrade" * is_old
+                raise CommandError(f"the agents rejected the change: {standing.objection}{advice}")
             elif standing.answered:
                 return standing
         if time.monotonic() >= deadline:

@@ -10,10 +10,11 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.fleet import format_fleet
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.service_argument import service_argument
+from engine.cli.service_argument import entry_for, service_argument
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
+    own_node,
     submit_and_wait,
     wait_for_next_epoch,
 )
@@ -143,6 +144,7 @@ async def _trust(
     if service is None:
         print("\n".join(format_trust(before.fleet, before.results, before.policy)))
         return
+    service = entry_for(before.fleet, service, own_node(asking, before))
     wanted = with_service_mode(before.fleet, service, repair, mode)
     if wanted == before.fleet:
         print(f"{service}: this mode is already set")

@@ -35,6 +35,7 @@ class Domain(StrEnum):
     PLACE = "incident-commander/1/place"
     REPORT = "incident-commander/1/report"
     NODE_STATUS = "incident-commander/1/node-status"
+    NODE_QUERY = "incident-commander/1/node-query"
     WEB_LOGIN = "incident-commander/1/web-login"
 
 

@@ -24,6 +24,7 @@ from engine.core.process.socket_file import call_socket, serve_socket
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.stream.queries import (
     Diagnostics,
+    HopQuery,
     KubernetesQuery,
     QueryFailed,
     RequestsQuery,
@@ -46,7 +47,9 @@ MAX_ANSWER_BYTES = 1 << 20
 MAX_LINES = 400
 MAX_LINE_CHARS = 600
 
-ActuatorQuery = SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery | WalkQuery
+ActuatorQuery = (
+    SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery | WalkQuery | HopQuery
+)
 
 log = structlog.get_logger()
 
@@ -60,7 +63,7 @@ class _ObjectList(msgspec.Struct):
     items: list[dict[str, Any]] = []
 
 
-class _Reader:
+class MachineReader:
     """Answers one query at a time, so that queries cannot load the machine or the cluster."""
 
     def __init__(self, paths: DataPaths, evidence: EvidenceRecorder) -> None:
@@ -72,6 +75,7 @@ class _Reader:
         """When the last snapshot was finished, its service, and the snapshot."""
 
     async def attend(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer the query of one client of the socket."""
         if self._waiting >= MAX_WAITING:
             return
         self._waiting += 1
@@ -86,26 +90,29 @@ class _Reader:
 
     async def _reply(self, line: bytes) -> _Reply:
         try:
-            query = msgspec.json.decode(line, type=ActuatorQuery)
-            async with self._turn:
-                if isinstance(query, SnapshotQuery):
-                    found = await self._snapshot(query)
-                elif isinstance(query, KubernetesQuery):
-                    found = await _kubernetes(self._paths, query)
-                elif isinstance(query, RequestsQuery):
-                    found = await run_in_daemon_thread(_requests, self._collectors(), query)
-                elif isinstance(query, WalkQuery):
-                    found = await run_in_daemon_thread(_walk, self._collectors(), query)
-                else:
-                    found = await run_in_daemon_thread(_sessions, self._collectors(), query)
+            return _Reply(await self.answer(msgspec.json.decode(line, type=ActuatorQuery)))
         except (QueryFailed, msgspec.DecodeError) as error:
             return _Reply(error=str(error))
         except Exception:
             # This process also executes fixes, which a query must not disturb.
             log.exception("diagnostic_query_failed")
             return _Reply(error="the query failed; the actuator's log has the details")
+
+    async def answer(self, query: ActuatorQuery) -> Diagnostics:
+        """Return the answer to ``query``, or raise ``QueryFailed``."""
+        async with self._turn:
+            if isinstance(query, SnapshotQuery):
+                found = await self._snapshot(query)
+            elif isinstance(query, KubernetesQuery):
+                found = await _kubernetes(self._paths, query)
+            elif isinstance(query, RequestsQuery):
+                found = await run_in_daemon_thread(_requests, self._collectors(), query)
+            elif isinstance(query, WalkQuery | HopQuery):
+                found = await run_in_daemon_thread(_walk, self._collectors(), query)
+            else:
+                found = await run_in_daemon_thread(_sessions, self._collectors(), query)
         lines = tuple(it[:MAX_LINE_CHARS] for it in found.lines[:MAX_LINES])
-        return _Reply(Diagnostics(lines, found.missing))
+        return Diagnostics(lines, found.missing, found.walks)
 
     def _collectors(self) -> Sequence[Collector]:
         if self._evidence.machine is None:
@@ -137,7 +144,7 @@ def _requests(collectors: Sequence[Collector], query: RequestsQuery) -> Diagnost
     return describe_requests((), {}, query)
 
 
-def _walk(collectors: Sequence[Collector], query: WalkQuery) -> Diagnostics:
+def _walk(collectors: Sequence[Collector], query: WalkQuery | HopQuery) -> Diagnostics:
     """Walk now. The query only selects among the sites and services of the map."""
     from engine.core.codec import Malformed
     from engine.server.walk_collector import WalkCollector
@@ -145,13 +152,18 @@ def _walk(collectors: Sequence[Collector], query: WalkQuery) -> Diagnostics:
 
     walker = next((it for it in collectors if isinstance(it, WalkCollector)), None)
     if walker is None:
-        raise QueryFailed("nothing can be walked, because the engine's machine has no map")
+        raise QueryFailed("nothing can be walked, because the machine has no map")
     try:
-        lines = [line for it in walker.walk_now(query.target) for line in walk_lines(it)]
+        if isinstance(query, HopQuery):
+            hop = walker.walk_hop(query.service, query.is_failing, query.is_timeout)
+            return Diagnostics(walks=msgspec.json.encode([hop]).decode())
+        walks = walker.walk_now(query.target)
     except (Malformed, CheckUnavailableError) as error:
         raise QueryFailed(str(error)) from None
-    shown = lines if query.log_lines else map(without_quotes, lines)
-    return Diagnostics(tuple(shown) or ("No test of the engine's machine has failed.",))
+    lines = [line for it in walks for line in walk_lines(it)]
+    shown = tuple(lines if query.log_lines else map(without_quotes, lines))
+    shown = shown or ("No test of the engine's machine has failed.",)
+    return Diagnostics(shown, walks=msgspec.json.encode(walks).decode())
 
 
 def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnostics:
@@ -163,7 +175,7 @@ def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnost
     names = [it for it in readers if query.service in ("", it)]
     if not names:
         raise QueryFailed(
-            "sessions are known only of the PostgreSQL, MySQL and MariaDB servers that the engine's "
+            "sessions are known only of the PostgreSQL, MySQL and MariaDB servers that the "
             f"machine checks: {', '.join(readers) or 'none'}"
         )
     lines, missing = list[str](), list[str]()
@@ -241,7 +253,9 @@ def serve_diagnostic_socket(
     paths: DataPaths, evidence: EvidenceRecorder
 ) -> AbstractAsyncContextManager[None]:
     """Answer diagnostic queries on the instance's socket while the context is open."""
-    return serve_socket(paths.diagnostics_socket, _Reader(paths, evidence).attend, shared=True)
+    return serve_socket(
+        paths.diagnostics_socket, MachineReader(paths, evidence).attend, shared=True
+    )
 
 
 async def query_actuator(path: Path, query: ActuatorQuery) -> Diagnostics:

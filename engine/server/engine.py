@@ -91,6 +91,7 @@ from engine.server.demo_telemetry import collect_demo
 from engine.server.evidence_intake import EvidenceIntake
 from engine.server.finding_texts import FindingTexts
 from engine.server.first_operator import FirstOperator
+from engine.server.fleet_queries import FleetQueries
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
 from engine.server.investigation_queue import InvestigationQueue
@@ -289,9 +290,14 @@ class Engine:
         diagnostics = LiveDiagnostics(
             paths, lambda: self._settings, self._findings.reports, self._incident_logs.recent, clock
         )
+        fleet = FleetQueries(
+            *(self._council, self._findings.reports, lambda: self._screen.published),
+            *(diagnostics.answer, clock),
+        )
+        self._back_channel.answer_node = fleet.answer_node
         self._queries = EngineQueries(
             *(paths.engine_ledger, self._council, self._projection, self._window, self._screen),
-            *(clock, diagnostics.answer),
+            *(clock, fleet.diagnose, fleet.log),
         )
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""

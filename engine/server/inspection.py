@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
+from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -43,7 +44,7 @@ from engine.server.machine_walks import run_walks
 from engine.server.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability
-from engine.walk.model import Walk, WalkedService
+from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
 
 WALKS_TIMEOUT_S = 60.0
@@ -74,16 +75,34 @@ class Inspection(msgspec.Struct, frozen=True):
     """The services that somebody has stopped."""
 
 
+class OtherMachines(Protocol):
+    """Access to the other machines of this machine's swarm."""
+
+    def local_name(self, target: str) -> str:
+        """Return the name of a local service without this node's suffix."""
+        ...
+
+    async def walk_service(self, name: str) -> Walk | None:
+        """Return the walk of a service on any machine, or None. Raise ``Malformed`` without an engine."""
+        ...
+
+    async def continued(self, walks: Sequence[Walk]) -> list[Walk]:
+        """Return ``walks`` with their hops on other machines."""
+        ...
+
+
 async def inspect_machine(
     config: ChecksConfig,
     supervisord: Sequence[str] = (),
     credentials_dir: Path | None = None,
     target: str = "",
+    fleet: OtherMachines | None = None,
 ) -> Inspection:
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
     ``target`` names the site or service to walk, by default all that are down.
+    With ``fleet``, walks continue on other nodes, and ``target`` may be one of their services.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -114,9 +133,15 @@ async def inspect_machine(
 
     def walk() -> Iterator[Walk]:
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
-        yield from run_walks(target, known, report, config.site, requests)
+        local = target if fleet is None or target in known else fleet.local_name(target)
+        yield from run_walks(local, known, report, config.site, requests)
 
-    walks, unfinished = await _finished_walks(walk())
+    try:
+        walks, unfinished = await _finished_walks(walk())
+    except Malformed as unknown:
+        walks, unfinished = [await _walk_elsewhere(target, fleet, unknown)], []
+    else:
+        walks = walks if fleet is None else await fleet.continued(walks)
     failed = list(_failed_services(found, states))
     failed += _walk_findings(walks, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
@@ -127,6 +152,23 @@ async def inspect_machine(
     report = replace(report, findings=tuple(findings), collectors=collectors)
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
     return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms), stopped)
+
+
+async def _walk_elsewhere(target: str, fleet: OtherMachines | None, unknown: Malformed) -> Walk:
+    """Return the walk of another node's service, or raise ``unknown``."""
+    try:
+        walk = None if fleet is None else await fleet.walk_service(target)
+    except Malformed as error:
+        raise Malformed(f"{unknown}. Other nodes were not asked: {error}") from None
+    if walk is None:
+        raise unknown
+    if (
+        walk.cause is None
+        and walk.steps
+        and all(it.result is StepResult.UNKNOWN for it in walk.steps)
+    ):
+        raise Malformed(f"{walk.summary}: {walk.steps[0].detail}")
+    return walk
 
 
 async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[CollectorStatus]]:

@@ -18,6 +18,7 @@ from engine.stream.queries import (
     ChecksQuery,
     DiagnosticQuery,
     Diagnostics,
+    HopQuery,
     KubernetesQuery,
     LogPatternsQuery,
     MetricsQuery,
@@ -87,6 +88,7 @@ class LiveDiagnostics:
                 | RequestsQuery()
                 | SessionsQuery()
                 | WalkQuery()
+                | HopQuery()
             ):
                 return await query_actuator(self._paths.diagnostics_socket, query)
             case PromqlQuery():

@@ -42,7 +42,13 @@ from engine.stream import deploy_commands, devices, drill_commands
 from engine.stream.deploy_commands import Deployer
 from engine.stream.direct_commands import DirectCommandVerifier
 from engine.stream.drill_commands import DrillController
-from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
+from engine.stream.wire import (
+    ABOUT_NODE_QUERY,
+    ABOUT_QUERY,
+    ABOUT_REQUEST,
+    CommandReply,
+    SignedCommand,
+)
 
 MAX_RELAYS = 20
 """Maximum number of operator commands being submitted to the log at once."""
@@ -91,6 +97,8 @@ class OperatorCommandRouter:
         """Handles a signed operator request, as the engine's local socket does."""
         self.read: Callable[[bytes], Awaitable[SocketReply]] | None = None
         """Handles an operator's request to run a read-only command on this host."""
+        self.answer_node: Callable[[bytes], Awaitable[SocketReply]] | None = None
+        """Handles a node's messages about queries."""
         self.join: Callable[[bytes], SocketReply] | None = None
         """Handles requests from nodes, including those that are joining."""
         self.enrol_first: Callable[[bytes], SocketReply] | None = None
@@ -123,8 +131,8 @@ class OperatorCommandRouter:
         if enrol is not None:
             answer = enrol(command.payload)
             return CommandReply(command.id, accepted=not answer.refused, reason=answer.words)
-        if command.about == ABOUT_QUERY and self.read is not None:
-            answer = await self.read(command.payload)
+        if read := {ABOUT_QUERY: self.read, ABOUT_NODE_QUERY: self.answer_node}.get(command.about):
+            answer = await read(command.payload)
             return CommandReply(command.id, accepted=not answer.refused, reason=answer.words)
         try:
             signed = decode(command.payload, Signed)
@@ -227,7 +235,9 @@ class OperatorCommandRouter:
                 f"the command was signed for epoch {submission.epoch}, but the current epoch "
                 f"is {epoch}: {RETRY_HINT}"
             )
-        if len(self._relays) >= MAX_RELAYS:
+        # Nodes must not be able to crowd out the operators' commands.
+        kind = author_kind_of(submission.author, self._replay.council.genesis)
+        if len(self._relays) >= (MAX_RELAYS // 2 if kind is AuthorKind.HANDS else MAX_RELAYS):
             return "too many commands are pending"
         now_ms = self._clock.monotonic_ns() // 1_000_000
         if why := self._limiter.admit(submission, self._replay.council, now_ms):

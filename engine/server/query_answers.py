@@ -93,12 +93,14 @@ class EngineQueries:
         screen: ScreenData,
         clock: Clock,
         diagnose: Callable[[DiagnosticQuery], Awaitable[Diagnostics]] | None = None,
+        node_log: Callable[[str, LogQuery], Awaitable[LogPage]] | None = None,
     ) -> None:
         """Answer from the engine's current data and from the files next to ``ledger``.
 
-        ``diagnose`` answers the diagnostic queries.
+        ``diagnose`` answers the diagnostic queries, and ``node_log`` fetches log lines from a node.
         """
         self._diagnose = diagnose
+        self._node_log = node_log
         self._machine = machine
         self._projection = projection
         self._window = window
@@ -123,7 +125,17 @@ class EngineQueries:
         spec = self._machine.manifest.spec(query.service)
         if spec is None:
             raise _unknown_service(query.service)
-        if (page := self._screen.logs.page(query)) is not None:
+        # A service on a node may also send its log to the engine's ingest endpoint.
+        page = self._screen.logs.page(query)
+        if spec.place and self._node_log is not None:
+            try:
+                found = await self._node_log(spec.place, query)
+            except QueryFailed:
+                if page is None:
+                    raise
+                return page
+            return found if found.cursor or page is None else page
+        if page is not None:
             return page
         if spec.place:
             return LogPage(empty_reason=f"the log lines of {spec.name} stay on node {spec.place}")

@@ -3,7 +3,8 @@
 import shlex
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,16 +20,21 @@ from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.sites.catalogue import WALK_CHECKS
 from engine.checks.sites.settings import SiteConfig
 from engine.core.installation import COMMAND
-from engine.server.machine_walks import run_walks
+from engine.server.machine_walks import HANG_TIMEOUT_S, run_walks
 from engine.server.walked_services import walk_inputs
 from engine.topology.health import Availability
 from engine.topology.model import SystemMap
 from engine.topology.proxy.model import Address
+from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
 from engine.walk.printing import walk_lines
+from engine.walk.read.system import LocalSystem
+from engine.walk.walker import walk_service
 
 MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
 TIME_LIMIT_S = 10.0
+HOP_SPAN_S = 30.0
+"""The errors of this many last seconds count as those of a request that failed on another machine."""
 
 
 class MachineState(NamedTuple):
@@ -103,14 +109,34 @@ class WalkCollector(Collector):
         """
         return self._walk(target, self._state) if self._state is not None else []
 
+    def walk_hop(self, service: str, is_failing: bool, is_timeout: bool) -> Walk:
+        """Continue another machine's walk at ``service``. Any thread may call this method.
+
+        Raises:
+            CheckUnavailableError: The service is not known here, or an earlier walk hangs.
+        """
+        state = self._state
+        if state is None or all(it.name != service for it in state.services):
+            raise CheckUnavailableError(f"no process of {service} is known on its machine")
+        with self._taking_turn():
+            services, _ = walk_inputs(state.services, state.report, state.collectors)
+            system = LocalSystem(services, HANG_TIMEOUT_S, self._reached)
+            symptom = Symptom(is_failing, is_timeout, span_s=HOP_SPAN_S * is_failing)
+            return walk_service(service, services, system, symptom)
+
     def _walk(self, target: str, state: MachineState) -> list[Walk]:
+        with self._taking_turn():
+            services, requests = walk_inputs(state.services, state.report, state.collectors)
+            inputs = (services, state.report, self._settings, requests, self._reached)
+            return list(run_walks(target, *inputs, TIME_LIMIT_S))
+
+    @contextmanager
+    def _taking_turn(self) -> Generator[None]:
         # A test of a path on a dead mount never returns, and must not collect waiting threads.
         if not self._turn.acquire(timeout=2 * TIME_LIMIT_S):
             raise CheckUnavailableError("an earlier walk has not ended")
         try:
-            services, requests = walk_inputs(state.services, state.report, state.collectors)
-            inputs = (services, state.report, self._settings, requests, self._reached)
-            return list(run_walks(target, *inputs, TIME_LIMIT_S))
+            yield
         finally:
             self._turn.release()
 

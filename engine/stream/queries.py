@@ -104,7 +104,7 @@ class TracesQuery(PeriodQuery, frozen=True, kw_only=True, tag="traces"):
 
 
 class RequestsQuery(PeriodQuery, frozen=True, kw_only=True, tag="requests"):
-    """Asks for ``Diagnostics`` with single requests from the access logs of the engine's machine."""
+    """Asks for ``Diagnostics`` with single requests from the access logs."""
 
     status: str = "any"
     """``any``, ``failed``, ``slow``, a class such as ``5xx``, or a status such as ``502``."""
@@ -125,6 +125,18 @@ class WalkQuery(StreamQuery, frozen=True, tag="walk"):
     target: str = ""
     log_lines: bool = True
     """If false, the quoted log lines are left out."""
+
+
+class HopQuery(StreamQuery, frozen=True, tag="hop"):
+    """Asks for ``Diagnostics`` with the ``walks`` of one monitored service, on whichever node it runs."""
+
+    address: str = ""
+    """The ``IP:PORT`` on which the service listens."""
+    service: str = ""
+    """The service, if there is no address."""
+    is_failing: bool = False
+    """Whether a request that depends on the service has just failed."""
+    is_timeout: bool = False
 
 
 class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):
@@ -162,6 +174,8 @@ class Diagnostics(msgspec.Struct, frozen=True):
     lines: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
     """One sentence for each thing that could not be read or was left out."""
+    walks: str = ""
+    """For a ``HopQuery``, a JSON array of walks, which is empty if the service is not monitored."""
 
 
 class RouteTraffic(msgspec.Struct, frozen=True):
@@ -289,6 +303,7 @@ DiagnosticQuery = (
     | RequestsQuery
     | SessionsQuery
     | WalkQuery
+    | HopQuery
 )
 Query = (
     ServiceQuery
@@ -302,13 +317,15 @@ Query = (
 QUERY_KINDS = (
     *("service", "log", "changes", "change", "history", "incident"),
     *("status", "checks", "log-patterns", "metrics", "traces", "snapshot", "kubernetes", "promql"),
-    *("requests", "sessions", "walk"),
+    *("requests", "sessions", "walk", "hop"),
 )
 
 
 def reads_monitored_system(query: Query) -> bool:
     """Check whether ``query`` returns what the engine or the actuator reads live with its credentials."""
     match query:
+        case HopQuery():
+            return True
         case ChecksQuery():
             return query.run_now
         case SnapshotQuery():

@@ -49,6 +49,9 @@ class NotAdmitted(EngineUnavailable):
 class RemoteEngine:
     """An engine on another machine. The local counterpart is ``engine.stream.local_instances.EngineLocator``."""
 
+    is_node = False
+    """Whether the key is that of a node instead of an operator."""
+
     def __init__(
         self,
         known: SavedEngine,

@@ -7,7 +7,13 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from engine.stream import devices
-from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
+from engine.stream.wire import (
+    ABOUT_NODE_QUERY,
+    ABOUT_QUERY,
+    ABOUT_REQUEST,
+    CommandReply,
+    SignedCommand,
+)
 
 MAX_KEYS = 1024
 """Number of idempotency keys remembered. Clients retry within seconds or not at all."""
@@ -25,7 +31,7 @@ class Replies:
 
         If a command with the same idempotency key was already accepted, return its cached reply instead.
         """
-        if command.about in {ABOUT_QUERY, ABOUT_REQUEST, devices.ABOUT}:
+        if command.about in {ABOUT_NODE_QUERY, ABOUT_QUERY, ABOUT_REQUEST, devices.ABOUT}:
             return await self._on_command(command)  # Not cached: harmless to repeat, and frequent.
         key = command.key or command.id
         payload, answer = self._known.get(key, (command.payload, None))

@@ -7,6 +7,7 @@ import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import ip_address
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -226,9 +227,20 @@ class Inquiry:
             step = Step(name, StepResult.FAILED, os.strerror(number).lower())
         else:
             step = Step(name, StepResult.PASSED)
+        step = replace(step, address=self._remote(caller, address))
         if step not in self.steps:
             self.steps.append(step)
         return number
+
+    def _remote(self, caller: str, address: Address) -> str:
+        """Return ``IP:PORT`` if the address may be that of another machine, and otherwise ""."""
+        if is_local(address) or self.listening_at(address):
+            return ""
+        try:
+            return str(Address(str(ip_address(address.host)), address.port))
+        except ValueError:
+            found = self._system.resolve(caller, address.host)
+            return str(Address(found[0], address.port)) if found else ""
 
     def listening_at(self, address: Address) -> list[WalkedService]:
         """Return the services that listen on an address, or that last did."""

@@ -33,6 +33,10 @@ class Step(msgspec.Struct, frozen=True):
     name: str
     result: StepResult
     detail: str = ""
+    node: str = ""
+    """The node that ran the test. Empty in a walk that stays on one machine."""
+    address: str = ""
+    """The ``IP:PORT`` on another machine that the test has connected to, or tried to."""
 
 
 class Cause(msgspec.Struct, frozen=True):
@@ -49,6 +53,8 @@ class Cause(msgspec.Struct, frozen=True):
     """Whether the problem has just arisen or is never intended, so that it is no old, harmless one."""
     check: str = ""
     """The id of the check that stands for this kind of cause, if one does."""
+    node: str = ""
+    """The node that found the cause. Empty in a walk that stays on one machine."""
 
 
 class Walk(msgspec.Struct, frozen=True):
@@ -61,6 +67,8 @@ class Walk(msgspec.Struct, frozen=True):
     cause: Cause | None = None
     is_site: bool = True
     """False if the target is a service."""
+    is_timeout: bool = False
+    """Whether the failing request got no answer in time."""
 
 
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):

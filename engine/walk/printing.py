@@ -22,10 +22,12 @@ def without_quotes(line: str) -> str:
 def _lines(walk: Walk) -> Iterator[str]:
     yield walk.summary
     for it in walk.steps:
-        yield f"  {_MARKS[it.result]} {it.name}" + (f": {it.detail}" if it.detail else "")
+        name = f"[{it.node}] {it.name}" if it.node else it.name
+        yield f"  {_MARKS[it.result]} {name}" + (f": {it.detail}" if it.detail else "")
     if (cause := walk.cause) is not None:
-        yield f"Cause ({'confirmed' if cause.is_confirmed else 'suspected'}): {cause.summary}"
+        summary = f"[{cause.node}] {cause.summary}" if cause.node else cause.summary
+        yield f"Cause ({'confirmed' if cause.is_confirmed else 'suspected'}): {summary}"
         if cause.next_command:
-            yield f"Next: {cause.next_command}"
+            yield f"Next{cause.node and f' (on {cause.node})'}: {cause.next_command}"
     elif walk.state is Availability.DOWN:
         yield "Cause: unknown."

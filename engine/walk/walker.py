@@ -46,12 +46,14 @@ def walk_site(
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     result, site = response.result, page.site
-    inquiry = Inquiry(services, system, _symptom(response, visits))
+    symptom = _symptom(response, visits)
+    inquiry = Inquiry(services, system, symptom)
     inquiry.steps += _resolution(site, system)
     what = result.detail if page.path == "/" else f"{page.path}: {result.detail}"
 
     def ended(state: Availability, summary: str, cause: Cause | None) -> Walk:
-        return Walk(site.name, state, f"{site.name} {summary}", tuple(inquiry.steps), cause)
+        summary, steps = f"{site.name} {summary}", tuple(inquiry.steps)
+        return Walk(site.name, state, summary, steps, cause, is_timeout=symptom.is_timeout)
 
     cause, is_gone = _follow(page, response, inquiry, services, system)
     if not (result.is_failure or is_gone or cause) and has_worked:
@@ -108,15 +110,22 @@ def walk_visits(
     causes = [inquiry.ask(it) for it in names if services[it].is_running]
     cause = _best([*causes, inquiry.ask(proxy, tests_calls=False)])
     summary = f"A site of {proxy} fails for visitors ({_described(visits)})"
-    return Walk(proxy, Availability.DOWN, summary, tuple(inquiry.steps), cause, is_site=False)
+    return Walk(proxy, Availability.DOWN, summary, tuple(inquiry.steps), cause, False, is_timeout)
 
 
-def walk_service(name: str, services: Mapping[str, WalkedService], system: System) -> Walk:
-    """Ask a service why it does not run or, if it runs, test it for new problems."""
+def walk_service(
+    name: str, services: Mapping[str, WalkedService], system: System, symptom: Symptom | None = None
+) -> Walk:
+    """Ask a service why it does not run or, if it runs, test it for new problems.
+
+    ``symptom`` is the failure that a caller on another machine has met.
+    """
     service, state = services[name], Availability.UNKNOWN
     if service.is_job and not service.is_running and service.exit in ("", CLEAN_EXIT, NOT_RUN_YET):
         return Walk(name, state, f"{name} is a job that waits for its next run", is_site=False)
-    inquiry = Inquiry(services, system, Symptom(is_failing=not service.is_running))
+    if symptom is None or not service.is_running:
+        symptom = Symptom(is_failing=not service.is_running)
+    inquiry = Inquiry(services, system, symptom)
     cause, summary = inquiry.ask(name), f"{name} is running, and no test has failed"
     if not service.is_running:
         state, summary = Availability.DOWN, f"{name} is not running"

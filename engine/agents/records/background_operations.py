@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine import IncidentStateMachine
-from engine.consensus.state_machine.maintenance_windows import active_timed_commands
+from engine.consensus.state_machine.maintenance_windows import active_timed_commands, has_expired
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import (
     AgentId,
@@ -41,7 +41,7 @@ def due(
     if council.law.fold == 1:
         return
     for timed in active_timed_commands(council):
-        if now_ms >= timed.order.until_ms and agent not in timed.over:
+        if has_expired(council, timed, now_ms) and agent not in timed.over:
             yield CommandExpired(timed.operator, timed.order.command)
     if council.law.fold >= ServiceChangeObserved.SINCE:
         yield from _unreported_changes(council, window, now_ms)

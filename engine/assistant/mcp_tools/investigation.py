@@ -185,9 +185,16 @@ async def _logs(context: ToolContext, given: takes.LogsArguments) -> Diagnostics
     names = [moment.service(given.service).name] if given.service else [*moment.state.services]
     names, missing = _most_urgent(moment, names, MAX_SEARCHED_SERVICES)
     found: list[tuple[str, LogEntry]] = []
+    unread = 0
     for name in names:
         query = queries.LogQuery(name, contains=given.contains, limit=LOG_PAGE)
-        page = await moment.queries.log(query)
+        try:
+            page = await moment.queries.log(query)
+        except QueryFailed as error:
+            # A node that does not answer must not hide the lines of the others.
+            if (unread := unread + 1) == len(names):
+                raise
+            page = queries.LogPage(empty_reason=f"not read: {error}")
         found += [(name, it) for it in page.lines if levels is None or it.level in levels]
         if page.empty_reason:
             missing.append(f"{name}: {page.empty_reason}.")
@@ -310,11 +317,6 @@ async def _processes(context: ToolContext, given: takes.ProcessesArguments) -> D
     service = moment.service_or_all(given.service)
     is_saved = given.incident or (not moment.is_live and moment.open_rows)
     key = (await _incident(context, given.incident)).key if is_saved else ""
-    if not key and service and (node := moment.service(service).place):
-        raise QueryFailed(
-            f"{service} runs on node {node}, whose processes are read only when an incident "
-            "opens. Set incident"
-        )
     return await moment.queries.diagnose(queries.SnapshotQuery(service, key, context.log_lines))
 
 

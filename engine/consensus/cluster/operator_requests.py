@@ -10,6 +10,7 @@ from typing import Annotated, Any, cast
 import msgspec
 
 from engine.consensus.cluster.effective_policy import ApiClient, JoinToken
+from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
@@ -21,6 +22,7 @@ from engine.core.types import (
     ChangeDeclared,
     CommandId,
     Digest,
+    EnrolledRole,
     OperatorRole,
     ServiceName,
     Signed,
@@ -136,6 +138,13 @@ OperatorRequest = (
     | IncidentStatusRequest
     | DeviceLinkRequest
 )
+_NODE_REQUESTS = (
+    SubmitChangeRequest,
+    ClusterStatusRequest,
+    ChangeStatusRequest,
+    DescribeChangeRequest,
+)
+"""The requests that a node may sign too. The state machine limits what its submissions can do."""
 
 
 class ReplacementStatus(msgspec.Struct, frozen=True):
@@ -243,6 +252,12 @@ def sign_operator_request(wish: OperatorRequest, signer: Signer) -> bytes:
     return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
 
 
+def node_key(constitution: Genesis, name: AuthorId) -> bytes | None:
+    """Return the public key of the node ``name``, or None. An external monitor is no such node."""
+    member = amendments_of(constitution).posts.get(name)
+    return member.public_key if member is not None and member.post is EnrolledRole.HANDS else None
+
+
 def read_operator_request(
     raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int
 ) -> OperatorRequest:
@@ -254,6 +269,8 @@ def read_operator_request(
     signed = decode(raw, Signed)
     wish = decode(signed.payload, cast("type[OperatorRequest]", cast("Any", OperatorRequest)))
     key = constitution.operators.get(wish.operator)
+    if key is None and isinstance(wish, _NODE_REQUESTS):
+        key = node_key(constitution, wish.operator)
     if key is None or wish.cluster != constitution.cluster:
         raise Malformed("the request is not signed by an operator of this cluster")
     if not verifier.verify(key, Domain.WISH, signed.payload, signed.signature):

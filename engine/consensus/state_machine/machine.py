@@ -25,6 +25,7 @@ from engine.consensus.state_machine import (
     incident_opening,
     maintenance_windows,
     mutes,
+    node_commands,
     observations,
     operation_sizes,
     operator_commands,
@@ -225,7 +226,8 @@ class IncidentStateMachine(MachineState):
             raise OperationIgnored(
                 "the operation was signed for the configuration of another cluster or epoch"
             )
-        if not authority.may_sign(operation, submission.author, genesis):
+        may_sign = authority.may_sign(operation, submission.author, genesis)
+        if not may_sign and not node_commands.is_node_command(self, operation):
             raise OperationIgnored("the signer is not authorized for this operation")
         version = self.law.catalogue.version
         if version < NEWEST.version and operation_sizes.version_of(operation) > version:

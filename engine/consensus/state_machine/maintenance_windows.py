@@ -1,12 +1,16 @@
 """Maintenance windows: their services are still monitored, but trigger no remediation and no pages."""
 
+from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import TimedCommand
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
-from engine.core.types import CommandExpired, MaintenanceEnded, MaintenanceStarted
+from engine.core.types import AuthorId, CommandExpired, MaintenanceEnded, MaintenanceStarted
 
 MAX_SERVICES_IN_MAINTENANCE = 64
 """Maximum number of services that can be in a maintenance window at once."""
+MAX_NODE_WINDOW_MS = 86_400_000
+"""The longest window that a node's key may start. The agents report a longer one as expired."""
+CLOCK_SLACK_MS = 300_000
 
 
 def start_maintenance(docket: MachineState, operation: MaintenanceStarted) -> None:
@@ -16,12 +20,30 @@ def start_maintenance(docket: MachineState, operation: MaintenanceStarted) -> No
         raise OperationIgnored(
             f"not a monitored service: {', '.join(unknown) or 'no name was given'}"
         )
-    if len({*docket.planned, *operation.services}) > MAX_SERVICES_IN_MAINTENANCE:
+    # A node's windows count only against its own limit, so that they cannot block anybody else's.
+    counted = (
+        name
+        for name, it in docket.planned.items()
+        if it.operator == docket.author
+        or not (_is_node(docket, it.operator) or _is_node(docket, docket.author))
+    )
+    if len({*counted, *operation.services}) > MAX_SERVICES_IN_MAINTENANCE:
         raise OperationIgnored(
             f"at most {MAX_SERVICES_IN_MAINTENANCE} services can be in maintenance windows at once"
         )
     work = TimedCommand(docket.author, operation)
     docket.planned.update(dict.fromkeys(operation.services, work))
+
+
+def has_expired(docket: MachineState, timed: TimedCommand, now_ms: int) -> bool:
+    """Check whether an agent should report a command as expired. The state machine has no clock."""
+    left_ms = timed.order.until_ms - now_ms
+    is_too_long = left_ms > MAX_NODE_WINDOW_MS + CLOCK_SLACK_MS and _is_node(docket, timed.operator)
+    return left_ms <= 0 or is_too_long
+
+
+def _is_node(docket: MachineState, author: AuthorId) -> bool:
+    return author_kind_of(author, docket.genesis) is AuthorKind.HANDS
 
 
 def end_maintenance(docket: MachineState, operation: MaintenanceEnded) -> None:

@@ -24,7 +24,9 @@ def describe_requests(
     """
     if not complete_since_ms:
         about = f" with requests to {query.service}" if query.service else ""
-        return Diagnostics(missing=(f"No access log{about} is read on the engine's machine.",))
+        return Diagnostics(
+            missing=(f"No access log{about} is read on the machine that was asked.",)
+        )
     missing = [
         f"Before {clock_time(since_ms)}, only some requests in the log of {service} are kept."
         for service, since_ms in complete_since_ms.items()

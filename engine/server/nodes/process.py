@@ -37,6 +37,7 @@ from engine.remediation.actuator.socket_reply import parse_reply
 from engine.remediation.resources.bindings import Kubernetes, on_this_machine
 from engine.server.actuator_process import DeferredReporter, execute_requests
 from engine.server.change_delivery import ChangeSender
+from engine.server.diagnostic_socket import MachineReader
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 from engine.server.live_telemetry import LiveTelemetrySources
@@ -46,6 +47,7 @@ from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.node_info import publish_node_info
 from engine.server.nodes.partitioned import PartitionedResponder, SerializedExecutor
 from engine.server.nodes.permits import AgentContacts
+from engine.server.nodes.query_responder import QueryResponder
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
@@ -197,7 +199,16 @@ async def _work(
     sync = FreezeSync(actuator, name, signer, Ed25519Verifier(), bus)
     sync.on_missed_unfreeze = news.set
     resources = settings.resources if settings is not None else {}
+    responder = QueryResponder(
+        *(
+            MachineReader(paths, evidence),
+            {it.service for it in settings.log} if settings else set(),
+        ),
+        clock,
+        is_shared=settings is None or settings.checks.share_diagnostics,
+    )
     work = [
+        responder.run(papers),
         eyes.run(bus),
         evidence.run(bus, name, submitter, lambda: actuator.records_evidence),
         changes.run(bus, name),
@@ -224,6 +235,8 @@ async def _work(
             remember=eyes.remember,
             agents=1,
             answered=paths.engine / "answered",
+            in_question=lambda: responder.suspects,
+            on_line=responder.add_line,
         )
         work.append(sources.run())
     async with asyncio.TaskGroup() as tasks:

@@ -1,0 +1,52 @@
+"""Lets a command on a node use the node's own key, if the user has no other way to an engine."""
+
+import argparse
+
+from engine.cli import CommandError
+from engine.cli.engine_selection import select_engine
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.core.signing import KeyFileError
+from engine.server.nodes.directories import local_node_dirs
+from engine.server.nodes.engine_link import EngineLink
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.remote import RemoteEngine
+
+__all__ = ["local_node_links", "select_engine_or_node"]
+
+
+def select_engine_or_node(args: argparse.Namespace) -> DataPaths | RemoteEngine:
+    """Return what ``select_engine`` returns, or else this node's link to its engine.
+
+    Raises:
+        CommandError: There is no engine, or this machine is a node of several swarms.
+    """
+    if args.run_dir is not None:
+        credentials = NodeCredentials(DataPaths(args.run_dir.resolve()))
+        return _link(credentials) if credentials.has_joined else select_engine(args)
+    try:
+        return select_engine(args)
+    except CommandError:
+        if args.connect or not (links := local_node_links()):
+            raise
+    if len(links) > 1:
+        choices = " or ".join(f"--data-dir {it.paths.root}" for it in links)
+        raise CommandError(f"this host is a node of several swarms; add {choices}", exit_code=2)
+    return links[0]
+
+
+def local_node_links() -> list[EngineLink]:
+    """Return a link for each swarm that this user has joined this machine to.
+
+    Raises:
+        CommandError: A node's key cannot be used.
+    """
+    found = (NodeCredentials(DataPaths(it)) for it in local_node_dirs())
+    return [_link(it) for it in found if it.has_joined]
+
+
+def _link(credentials: NodeCredentials) -> EngineLink:
+    try:
+        return EngineLink(credentials)
+    except (Malformed, KeyFileError) as error:
+        raise CommandError(str(error)) from None
