@@ -63,7 +63,7 @@ class FleetWalker:
         try:
             return next(iter(msgspec.json.decode(await self._ask(query), type=list[Walk])), None)
         except (EngineUnavailable, TimeoutError) as error:
-            raise Malformed(f"the engine is unreachable ({error or 'no response'})") from None
+            raise Malformed(f"the engine is unreachable ({str(error) or 'no response'})") from None
         except (QueryFailed, msgspec.DecodeError) as error:
             raise Malformed(str(error)) from None
 

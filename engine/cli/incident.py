@@ -18,7 +18,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.report import since_ms
-from engine.cli.service_argument import service_argument
+from engine.cli.service_argument import entry_for, service_argument
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
@@ -209,6 +209,7 @@ def run(args: argparse.Namespace) -> int:
             rows = past.all(_progress)
             _progress("")
             if args.action == "list":
+                args.service = args.service and entry_for(past.fleet, args.service)
                 _list(rows, args, "log ends" if past.is_copy else "open")
             else:
                 _show_or_export(past, find_incident_key(rows, args.incident), args)

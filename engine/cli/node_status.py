@@ -42,7 +42,7 @@ def _local_lines(node: str, report: CheckReport | None) -> Iterator[str]:
     else:
         yield f"The checks of node {node} show:"
         for it in report.system_map.services if report.system_map else ():
-            count = len(it.instances)
-            yield f"  {it.name}: {'has processes' if count else 'has no known process'}"
+            pids = ", ".join(str(one.pid) for one in it.instances[:8])
+            yield f"  {it.name}: " + (f"running (pid {pids})" if pids else "no known process")
         yield from report_lines(report, verbose=False)
     yield f"To test this machine now, run: {COMMAND} inspect"

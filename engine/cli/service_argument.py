@@ -1,6 +1,10 @@
-"""The type of a command's SERVICE argument."""
+"""The type of a command's SERVICE argument, and the entry of the fleet that it stands for."""
 
 import re
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from engine.consensus.cluster.fleet_manifest import Manifest
 
 _SPELLING = re.compile(r"[\w.@ -]*\w[\w.@ -]*")
 _MACHINE = re.compile(r"host-[A-Za-z0-9][A-Za-z0-9_-]{0,63}")

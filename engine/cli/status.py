@@ -17,7 +17,6 @@ from engine.cli.unit_paths import SYSTEM
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
-from engine.server.nodes.engine_link import EngineLink
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
@@ -35,7 +34,7 @@ def run(args: argparse.Namespace) -> int:
     """Print the status, and return it as the exit code."""
     try:
         where = _select(args)
-        if isinstance(where, EngineLink):
+        if isinstance(where, RemoteEngine) and where.is_node:
             return _print_on_node(where, as_json=args.json)
         state, error = _read(where, args), ""
     except CommandError as failure:
@@ -49,9 +48,11 @@ def run(args: argparse.Namespace) -> int:
     return fleet_status(state).value
 
 
-def _print_on_node(link: EngineLink, *, as_json: bool) -> int:
+def _print_on_node(link: RemoteEngine, *, as_json: bool) -> int:
     from engine.cli.node_status import node_status
+    from engine.server.nodes.engine_link import EngineLink
 
+    assert isinstance(link, EngineLink)
     found = node_status(link)
     if as_json:
         print(json.dumps(msgspec.to_builtins(found.data), indent=2))
