@@ -134,7 +134,9 @@ async def inspect_machine(
     def walk() -> Iterator[Walk]:
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         local = target if fleet is None or target in known else fleet.local_name(target)
-        yield from run_walks(local, known, report, config.site, requests)
+        yield from run_walks(
+            local, known, report, config.site, requests, tests_remote=bool(target and fleet)
+        )
 
     try:
         walks, unfinished = await _finished_walks(walk())

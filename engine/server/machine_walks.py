@@ -42,10 +42,13 @@ def run_walks(
     requests: Sequence[LoggedRequest] = (),
     reached: dict[Address, float] | None = None,
     time_limit_s: float = TIME_LIMIT_S,
+    *,
+    tests_remote: bool = False,
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests, and ``reached`` is that of ``LocalSystem``.
+    ``tests_remote`` is that of ``walk_service``.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -68,7 +71,9 @@ def run_walks(
     proxies = dict.fromkeys(it.proxy for it in sites if it.proxy not in down_proxies)
     others: list[Callable[[], Walk | None]] = [partial(machine.shared_log, it) for it in proxies]
     others += (
-        partial(machine.service, it) for it in names if f"{it} is not running" not in explained
+        partial(machine.service, it, tests_remote)
+        for it in names
+        if f"{it} is not running" not in explained
     )
     for run in others:
         if time.monotonic() <= deadline_s and (other := run()) is not None:
@@ -140,8 +145,8 @@ class _Machine:
             return None
         return walk_visits(own, visits, self._services, self._system)
 
-    def service(self, name: str) -> Walk:
-        return walk_service(name, self._services, self._system)
+    def service(self, name: str, tests_remote: bool) -> Walk:
+        return walk_service(name, self._services, self._system, tests_remote=tests_remote)
 
     def _visits(self, proxy: str, site: str, pages: Iterable[PageTarget]) -> FailedVisits | None:
         served = (it for it in pages if self.health_of(it.site).state is Availability.UP)

@@ -33,6 +33,7 @@ from engine.walk.walker import walk_service
 
 MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
 TIME_LIMIT_S = 10.0
+MAX_BACKENDS = 3
 HOP_SPAN_S = 30.0
 """The errors of this many last seconds count as those of a request that failed on another machine."""
 
@@ -95,10 +96,23 @@ class WalkCollector(Collector):
             report = replace(state.report, sites=sites)
             began_s = time.monotonic()
             walks = self._walk("", state._replace(report=report))
+            backends = self._backend_chains(state, critical, walks)
             took_ms = round(1_000 * (time.monotonic() - began_s))
             self._ended_ms = now_ms + took_ms
-            self._result = self._result_of(walks, report.system_map or SystemMap(), now_ms)
+            result = self._result_of(walks, report.system_map or SystemMap(), now_ms)
+            self._result = replace(result, chains=(*result.chains, *backends))
         return self._result
+
+    def _backend_chains(
+        self, state: MachineState, critical: Sequence[CheckFinding], walks: Sequence[Walk]
+    ) -> list[RequestChain]:
+        """Walk the services that fail requests from a proxy on another machine. This adds no finding."""
+        if state.report.sites:
+            return []
+        failing = {it.service for it in critical} & {it.service for it in state.report.traffic}
+        names = failing & {it.name for it in state.services} - {it.target for it in walks}
+        found = (self.walk_hop(it, True, False) for it in sorted(names)[:MAX_BACKENDS])
+        return [_chain(it, SystemMap()) for it in found if it.cause is not None]
 
     def walk_now(self, target: str) -> list[Walk]:
         """Return the walk of ``target``, or all that find a problem. Any thread may call this method.
@@ -122,7 +136,7 @@ class WalkCollector(Collector):
             services, _ = walk_inputs(state.services, state.report, state.collectors)
             system = LocalSystem(services, HANG_TIMEOUT_S, self._reached)
             symptom = Symptom(is_failing, is_timeout, span_s=HOP_SPAN_S * is_failing)
-            return walk_service(service, services, system, symptom)
+            return walk_service(service, services, system, symptom, tests_remote=not is_failing)
 
     def _walk(self, target: str, state: MachineState) -> list[Walk]:
         with self._taking_turn():

@@ -20,26 +20,37 @@ Its other arguments say whether a request fails, and whether it fails by a timeo
 
 async def continue_walk(walk: Walk, node: str, walk_hop: HopWalker) -> Walk:
     """Return ``walk``, which ran on ``node``, with the steps and the cause that other nodes find."""
-    is_failing, asked = walk.state is Availability.DOWN, set[str]()
+    is_failing, asked = walk.state is Availability.DOWN, dict[str, asyncio.Future[Walk | None]]()
 
-    async def follow(own: Walk, depth: int) -> Walk:
-        addresses = dict.fromkeys(it.address for it in own.steps if it.address)
-        new = [it for it in addresses if it not in asked and depth][: MAX_HOPS - len(asked)]
-        asked.update(new)
-
-        async def onward(address: str) -> Walk | None:
-            hop = await walk_hop(address, is_failing, walk.is_timeout)
-            return hop and await follow(hop, depth - 1)
-
-        found = await asyncio.gather(*map(onward, new))
-        hops = {at: it for at, it in zip(new, found, strict=True) if it is not None}
-        cause, steps = _best(own.cause, [it.cause for it in hops.values()]), list[Step]()
+    async def follow(own: Walk, route: tuple[str, ...]) -> Walk:
+        addresses = [it.address for it in own.steps if it.address and len(route) < MAX_DEPTH]
+        for it in addresses:
+            if it not in asked and len(asked) < MAX_HOPS:
+                asked[it] = asyncio.ensure_future(walk_hop(it, is_failing, walk.is_timeout))
+        steps, causes = list[Step](), list[Cause | None]()
         for step in own.steps:
-            steps += (step, *(hops.pop(step.address).steps if step.address in hops else ()))
-        return replace(own, steps=tuple(steps), cause=cause)
+            steps.append(step)
+            is_onward = step.address in addresses and step.address not in route
+            if is_onward and step.address in asked and (hop := await asked[step.address]):
+                hop = await follow(hop, (*route, step.address))
+                steps += hop.steps
+                causes.append(hop.cause)
+        return replace(own, steps=tuple(dict.fromkeys(steps)), cause=_best(own.cause, causes))
 
-    joined = await follow(on_node(walk, node), MAX_DEPTH)
-    return joined if len(joined.steps) > len(walk.steps) else walk
+    own = on_node(walk, node)
+    try:
+        joined = await follow(own, ())
+    finally:
+        for it in asked.values():
+            it.cancel()
+    if all(it in own.steps for it in joined.steps):
+        return walk
+    if joined.cause is not None and not (walk.is_site or is_failing):
+        state = Availability.DOWN if joined.cause.is_confirmed else walk.state
+        return replace(
+            joined, state=state, summary=f"{walk.target} is running, but a test has failed"
+        )
+    return joined
 
 
 def on_node(walk: Walk, node: str) -> Walk:

@@ -227,12 +227,12 @@ class Inquiry:
             step = Step(name, StepResult.FAILED, os.strerror(number).lower())
         else:
             step = Step(name, StepResult.PASSED)
-        step = replace(step, address=self._remote(caller, address))
+        step = replace(step, address=self.remote_address(caller, address))
         if step not in self.steps:
             self.steps.append(step)
         return number
 
-    def _remote(self, caller: str, address: Address) -> str:
+    def remote_address(self, caller: str, address: Address) -> str:
         """Return ``IP:PORT`` if the address may be that of another machine, and otherwise ""."""
         if is_local(address) or self.listening_at(address):
             return ""

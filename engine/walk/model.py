@@ -68,7 +68,7 @@ class Walk(msgspec.Struct, frozen=True):
     is_site: bool = True
     """False if the target is a service."""
     is_timeout: bool = False
-    """Whether the failing request got no answer in time."""
+    """Whether the failing request got no answer in time, or found no available backend."""
 
 
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):

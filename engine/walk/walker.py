@@ -53,7 +53,9 @@ def walk_site(
 
     def ended(state: Availability, summary: str, cause: Cause | None) -> Walk:
         summary, steps = f"{site.name} {summary}", tuple(inquiry.steps)
-        return Walk(site.name, state, summary, steps, cause, is_timeout=symptom.is_timeout)
+        # A balancer answers 503 once its health checks of all backends have timed out.
+        is_timeout = symptom.is_timeout or result.status == 503
+        return Walk(site.name, state, summary, steps, cause, is_timeout=is_timeout)
 
     cause, is_gone = _follow(page, response, inquiry, services, system)
     if not (result.is_failure or is_gone or cause) and has_worked:
@@ -114,11 +116,17 @@ def walk_visits(
 
 
 def walk_service(
-    name: str, services: Mapping[str, WalkedService], system: System, symptom: Symptom | None = None
+    name: str,
+    services: Mapping[str, WalkedService],
+    system: System,
+    symptom: Symptom | None = None,
+    *,
+    tests_remote: bool = False,
 ) -> Walk:
     """Ask a service why it does not run or, if it runs, test it for new problems.
 
-    ``symptom`` is the failure that a caller on another machine has met.
+    ``symptom`` is the failure that a caller on another machine has met. With ``tests_remote``,
+    the addresses on other machines that the service uses are tested even if nothing points to them.
     """
     service, state = services[name], Availability.UNKNOWN
     if service.is_job and not service.is_running and service.exit in ("", CLEAN_EXIT, NOT_RUN_YET):
@@ -131,6 +139,15 @@ def walk_service(
         state, summary = Availability.DOWN, f"{name} is not running"
     elif cause is not None:
         state, summary = Availability.DOWN, f"{name} is running, but a test has failed"
+    elif tests_remote:
+        # A setting's host name and an open connection may be the same address.
+        calls = [it for it in service.calls if not is_local(it)][: 2 * MAX_ADDRESSES]
+        distinct = {inquiry.remote_address(name, it) or str(it): it for it in calls}
+        remote = list(distinct.values())[:MAX_ADDRESSES]
+        if failing := [it for it in remote if inquiry.connect(name, it)]:
+            # The address may be an unused setting.
+            cause = suspected(inquiry.why_unreachable(name, failing[0]))
+            summary = f"{name} is running, but a test has failed"
     return Walk(name, state, summary, tuple(inquiry.steps), cause, is_site=False)
 
 

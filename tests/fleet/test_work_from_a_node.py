@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import sys
+from pathlib import Path
 
 from tests.fleet.commands import by_hand, command
 from tests.fleet.test_five_nodes import Host, hosts, looks, pytestmark
@@ -13,6 +14,7 @@ __all__ = ["hosts", "pytestmark"]
 
 ASKS = """
 import asyncio, sys, msgspec
+sys.path.insert(0, sys.argv[2])
 from engine.stream.local_instances import EngineLocator
 from engine.stream.queries import Query, QueryFailed, answer_query
 
@@ -33,7 +35,9 @@ asyncio.run(main())
 
 def ask(engine: Host, **query: object) -> str:
     name = f"query{len(list(engine.folder.glob('query*')))}"
-    engine.start(name, sys.executable, "-c", ASKS, json.dumps(query))
+    engine.start(
+        name, sys.executable, "-c", ASKS, json.dumps(query), str(Path(__file__).parents[2])
+    )
     engine.wait_for(name, "end of answer")
     return engine.said(name)
 

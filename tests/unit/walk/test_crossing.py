@@ -42,6 +42,18 @@ def test_three_nodes_give_one_chain_and_the_last_cause() -> None:
     ]
 
 
+def test_a_dependency_of_two_instances_is_shown_once_and_is_the_cause() -> None:
+    refused, other = (
+        Cause(True, CheckedObject("address", DB), "It cannot connect."),
+        "10.0.0.4:8000",
+    )
+    db = Walk("db", Availability.DOWN, "", (Step("db is not running", StepResult.FAILED),), STOPPED)
+    hops = {APP: calls("one", DB, cause=refused), other: calls("two", DB, cause=refused), DB: db}
+    found, asked = continued(calls("proxy", APP, other), hops)
+
+    assert (found.cause, found.steps.count(db.steps[0]), asked.count(DB)) == (STOPPED, 1, 1)
+
+
 def test_a_walk_to_no_monitored_service_stays_as_it_is() -> None:
     assert continued(calls("proxy", APP), {})[0] == calls("proxy", APP)
 
