@@ -13,11 +13,11 @@ from engine.consensus.cluster.instances import ENGINE_NODE
 from engine.core.codec import Malformed
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.query_protocol import HopRequest
+from engine.server.walk_crossing import continue_walk
 from engine.stream.connection import LinkEvent, StateReceived
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.queries import HopQuery, QueryFailed
-from engine.walk.crossing import continue_walk
 from engine.walk.model import Step, StepResult, Walk
 
 __all__ = ["FleetWalker", "find_fleet_walker"]

@@ -69,7 +69,9 @@ def run(args: argparse.Namespace) -> int:
     where, codes = select_engine(args), list[int]()
 
     async def request() -> None:
-        codes.append(await request_action(IncidentClient(OperatorClient(where)), args))
+        client = IncidentClient(OperatorClient(where))
+        args.service = await client.entry_for(args.service)
+        codes.append(await request_action(client, args))
 
     try:
         run_engine_request(request)
@@ -81,7 +83,6 @@ def run(args: argparse.Namespace) -> int:
 
 async def request_action(client: IncidentClient, args: argparse.Namespace) -> int:
     """Show the selected action, ask for confirmation, request the action and return the exit code."""
-    args.service = await client.entry_for(args.service)
     before = await client.status(args.service)
     require_manual_commands(before)
     if not before.actions:

@@ -20,6 +20,7 @@ from engine.incidents.views.status_report import fleet_status, status_lines, sta
 from engine.remediation.actuator.socket_reply import SocketReply
 from engine.server.nodes import query_protocol as protocol
 from engine.server.nodes.query_relay import QueryRelay
+from engine.server.walk_crossing import continue_walk, on_node, without_log_lines
 from engine.stream.pace import TokenBucket
 from engine.stream.queries import (
     DiagnosticQuery,
@@ -38,7 +39,6 @@ from engine.symptoms.probe_evidence import incident_probe_targets
 from engine.telemetry.log_redaction import printable
 from engine.topology.health import Availability
 from engine.walk.addresses import is_local, parsed
-from engine.walk.crossing import continue_walk, on_node, without_log_lines
 from engine.walk.model import Step, StepResult, Walk
 from engine.walk.printing import walk_lines
 

@@ -213,3 +213,15 @@ def _open_log(binding: Binding | None, path: Path) -> int:
 def _full_unit_name(unit: str) -> str:
     """Return the full unit name that journald uses, such as ``orders.service`` for ``orders``."""
     return unit if "." in unit else f"{unit}.service"
+
+
+def logged_services(settings: EngineSettings) -> set[str]:
+    """Return the services whose logs are followed."""
+    logs = {it.service for it in settings.log}
+    # The journal of a unit and the output of a container are followed without a [[log]] section.
+    logs.update(
+        name
+        for name, it in settings.resources.items()
+        if isinstance(it, OrchestratorBinding) and it.keeps_log
+    )
+    return logs

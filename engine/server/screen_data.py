@@ -29,7 +29,7 @@ from engine.incidents.views.summaries import (
 from engine.incidents.views.system_map import MapView
 from engine.incidents.views.trends import SPAN_MS, TrendRecorder
 from engine.notify.engine_status import ActiveWarning
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.server.log_sources import logged_services
 from engine.stream.changes import ShownChange
 from engine.stream.findings import ShownFinding
 from engine.stream.queries import ServiceDetails
@@ -188,13 +188,7 @@ class ScreenData:
 def _configured(settings: EngineSettings | None) -> ConfiguredMonitoring | None:
     if settings is None:
         return None
-    logs = {it.service for it in settings.log}
-    # The journal of a unit and the output of a container are followed without a [[log]] section.
-    logs.update(
-        name
-        for name, it in settings.resources.items()
-        if isinstance(it, OrchestratorBinding) and it.keeps_log
-    )
+    logs = logged_services(settings)
     return ConfiguredMonitoring(
         settings.promise is not None, settings.resources, settings.health, logs
     )

@@ -41,6 +41,7 @@ from engine.server.diagnostic_socket import MachineReader
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.log_sources import logged_services
 from engine.server.machine_monitor import MachineMonitor
 from engine.server.nodes.hosting import HostedProcesses
 from engine.server.nodes.join_protocol import HostedAgent, NodeInventory
@@ -215,7 +216,7 @@ async def _work(
     responder = QueryResponder(
         *(
             MachineReader(paths, evidence),
-            {it.service for it in settings.log} if settings else set(),
+            logged_services(settings) if settings else set(),
         ),
         clock,
         is_shared=settings is None or settings.checks.share_diagnostics,

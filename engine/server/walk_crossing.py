@@ -1,4 +1,4 @@
-"""Continues a walk on the other nodes that its connections lead to, and joins the chains. No I/O."""
+"""Continues a walk on the other nodes that its connections lead to, and joins the chains."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
