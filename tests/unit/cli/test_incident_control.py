@@ -7,6 +7,7 @@ import pytest
 
 from engine.cli import CommandError, incident_action, incident_control
 from engine.cli.incident_client import IncidentClient
+from engine.cli.service_argument import entry_for
 from engine.cli.submit import OperationFactory
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
@@ -37,6 +38,9 @@ class SiteClient(IncidentClient):
                 site.harness.act(self._outcome)
         request = IncidentStatusRequest(site.council.cluster, OPERATOR, site.now_ms, service, plan)
         return control_status(request, site.council, site.windows[0], {}, site.now_ms, "vps")
+
+    async def entry_for(self, name: str) -> str:
+        return entry_for(self.site.council.manifest, name)
 
     async def submit(self, make: OperationFactory) -> None:
         events = self.site.harness.say(OPERATOR, make(self.site.harness.command()))
