@@ -69,7 +69,9 @@ def run(args: argparse.Namespace) -> int:
     where, codes = select_engine(args), list[int]()
 
     async def request() -> None:
-        codes.append(await request_action(IncidentClient(OperatorClient(where)), args))
+        client = IncidentClient(OperatorClient(where))
+        args.service = await client.entry_for(args.service)
+        codes.append(await request_action(client, args))
 
     try:
         run_engine_request(request)

@@ -1,6 +1,10 @@
-"""The type of a command's SERVICE argument."""
+"""The type of a command's SERVICE argument, and the entry of the fleet that it stands for."""
 
 import re
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from engine.consensus.cluster.fleet_manifest import Manifest
 
 _SPELLING = re.compile(r"[\w.@ -]*\w[\w.@ -]*")
 _MACHINE = re.compile(r"host-[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
@@ -17,3 +21,15 @@ def service_argument(typed: str) -> str:
     if _MACHINE.fullmatch(typed):
         return typed
     return internal_name(typed) if len(typed) <= 200 and _SPELLING.fullmatch(typed) else typed
+
+
+def entry_for(fleet: "Manifest", name: str, node: str = "") -> str:
+    """Return the entry that ``name`` stands for on ``node``, where a plain name means the local instance.
+
+    An unknown name is returned unchanged, so that the command rejects it.
+    """
+    from engine.consensus.cluster.instances import entry_named
+
+    local = entry_named(fleet, f"{name}@{node}") if node else None
+    found = local or entry_named(fleet, name)
+    return found.name if found is not None else name
