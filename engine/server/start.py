@@ -249,6 +249,8 @@ async def run_engine(
         if orders is not None:
             write_notifier_config(paths, orders)
             supervisor.add(notifier_child(paths, environment))
+        else:
+            paths.teller_orders.unlink(missing_ok=True)  # The standby notifier follows this file.
         # A socket left by a killed LLM worker would make clients wait for it.
         paths.scribe_socket.unlink(missing_ok=True)
         if models is not None:

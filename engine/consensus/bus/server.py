@@ -266,6 +266,7 @@ def node_permissions(name: str) -> BusPermissions:
             f"node.{name}",
             f"snapshot.{name}",
             f"changes.{name}",
+            f"witness.{name}",
         ),
         (
             "ordered.*",
@@ -274,6 +275,7 @@ def node_permissions(name: str) -> BusPermissions:
             "head.*",
             "news.*",
             "trouble.*",
+            "witness.*",
             "frozen.*",
             "snapshots.*",
             "changelog.*",

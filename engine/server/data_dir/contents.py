@@ -116,6 +116,7 @@ KINDS = (
     DataFileKind("engine/changes.sqlite", "the change log, with masked secrets", None, "[changes] max_size_mb"),
     DataFileKind("engine/changes.damaged", "a change log that was damaged", None, "overwritten", False),
     DataFileKind("engine/handover.jsonl", "sent notifications", MIB, "an earlier release; only read"),
+    DataFileKind("engine/host-outages.json", "the outages of the engine's host", 2 * MIB, "the engine: 500 outages"),
     DataFileKind("engine/events.cursor", "the position of the last event sent", KIB, "overwritten"),
     DataFileKind("engine/investigations/**", "models' investigations of incidents", 50 * MIB, "200 investigations"),
     DataFileKind("engine/evidence/**", "evidence against Byzantine agents", 64 * MIB, "one for each agent"),

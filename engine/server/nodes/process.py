@@ -201,6 +201,7 @@ async def _work(
         eyes.run(bus),
         evidence.run(bus, name, submitter, lambda: actuator.records_evidence),
         changes.run(bus, name),
+        hosting.standby.listen(bus, genesis),
         _renew(papers, hosting, actuator, submitter, news, alone),
         publish_node_info(
             bus, genesis.cluster, name, signer, resources, settings.action if settings else ()
