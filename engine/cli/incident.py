@@ -8,6 +8,7 @@ import shutil
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from heapq import merge
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -200,15 +201,21 @@ def run(args: argparse.Namespace) -> int:
     """
     if (code := run_remotely(args)) is not None:
         return code
+    from engine.cli.host_outages import describe_outage, outage_rows
     from engine.incidents.postmortem.history import IncidentHistory, ledger_at
 
     ledger = args.ledger or ledger_at(args.run_dir or default_data_dir())
+    outages = outage_rows(ledger)
+    if args.action == "show" and (named := [it for it in outages if it.key == args.incident]):
+        print(_as_json(named[0]) if args.json else f"{describe_outage(named[0])}\n", end="")
+        return 0
     try:
         past = IncidentHistory(ledger, for_people=True)
         try:
             rows = past.all(_progress)
             _progress("")
             if args.action == "list":
+                rows = list(merge(rows, outages[::-1], key=lambda it: -it.opened_ms))
                 _list(rows, args, "log ends" if past.is_copy else "open")
             else:
                 _show_or_export(past, find_incident_key(rows, args.incident), args)

@@ -88,6 +88,11 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(str(error)) from None
     lines = format_markdown if args.format == "md" else format_text
     print("\n".join(lines(told, start_ms)))
+    from engine.cli.host_outages import describe_outage, outage_rows
+
+    for row in outage_rows(paths.engine_ledger):
+        if (row.closed_ms or now_ms) >= start_ms:
+            print(f"\n{(_escaped if args.format == 'md' else _plain)(describe_outage(row))}")
     return 0
 
 
