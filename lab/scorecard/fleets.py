@@ -168,6 +168,8 @@ class Installation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The hosts that run ``node join --install``, in this order."""
     listen: str = ""
     """The ``ADDRESS:PORT`` at which the nodes reach the engine."""
+    receiver: str = ""
+    """An address of the fleet's bridge for the receivers of notifications. Default: the engine's loopback."""
 
     def __post_init__(self) -> None:
         """Reject nodes that have no address to join."""

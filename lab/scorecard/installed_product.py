@@ -12,10 +12,13 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from aiohttp import web
+
 from engine.cli.connect import FILE
 from engine.stream.connection import LinkEvent, ReconnectPending
 from engine.stream.state import ScreenState, TimelineEntry
 from engine.stream.wire import LaneEvent
+from lab.scorecard.bridge_receiver import listen_on_bridge, trusted_tls
 from lab.scorecard.data_copy import copy_data_dir
 from lab.scorecard.fleets import FLEETS_DIR, Installation
 from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN, Product
@@ -33,6 +36,8 @@ READY_POLL_S = 0.5
 
 class InstalledProduct(Product):
     """The product after ``connect --install`` on one host and ``node join --install`` on the others.
+
+    With nodes, ``node spread`` follows.
 
     systemd restarts its processes, so a lost connection is not an error until a scenario is over.
     """
@@ -79,6 +84,15 @@ class InstalledProduct(Product):
         """The error to report if the swarm does not become ready."""
         return f"the engine did not become ready; see journal-{self._installation.engine}.log"
 
+    async def _listen(self, receiver: web.ServerRunner) -> str:
+        installation, mounts = self._installation, self._directory / "mounts"
+        if not (address := installation.receiver):
+            return await super()._listen(receiver)
+        roots = (mounts / it / "root" for it in (installation.engine, *installation.nodes))
+        tls = trusted_tls(self._directory, address, roots)
+        await web.SockSite(receiver, listen_on_bridge(mounts, address), ssl_context=tls).start()
+        return f"https://{address}"
+
     async def _start(self) -> None:
         engine, log = self._installation.engine, "connect.log"
         await self._run(log, "connect", "--yes", "--install")
@@ -90,6 +104,7 @@ class InstalledProduct(Product):
         # One after the other, because the order decides the names of the services.
         for host in self._installation.nodes:
             await self._run_on(host, ("node", "join", token, "--yes", "--install"), log)
+        await self._run(log, "node", "spread", "--yes")
 
     async def _list(self, noun: str, log_name: str) -> bytes:
         arguments = (noun, "list", "--json", "-")

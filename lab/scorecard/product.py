@@ -46,7 +46,7 @@ STORED_OUTPUTS = ("ledger.sqlite*", "changes.sqlite*", "*.log")
 """The files of the data directory that must hold no secret. The actuator's saved copies may."""
 
 
-def adapt_settings(path: Path, webhook_port: int) -> None:
+def adapt_settings(path: Path, webhook_port: int, origin: str = "http://127.0.0.1") -> None:
     """Add a webhook, a pager and a full recording to the settings that ``connect`` wrote.
 
     It also lifts the limit on the rate of actions. The default limit suits real outages, and not a
@@ -56,7 +56,7 @@ def adapt_settings(path: Path, webhook_port: int) -> None:
     policy = {"automation": settings.pop("automation"), "limits": {"actions_per_ten_minutes": 100}}
     path.with_name("policy.toml").write_text(tomlkit.dumps(policy))
     settings["policy"] = "policy.toml"
-    receiver = f"http://127.0.0.1:{webhook_port}"
+    receiver = f"{origin}:{webhook_port}"
     settings["notify"] = {"webhook": f"{receiver}/", "ntfy": f"{receiver}{PAGER_PATH}on-call"}
     settings["recording"] = {"keep": "all"}
     path.write_text(tomlkit.dumps(settings))
@@ -99,8 +99,8 @@ class Product:
         receiver = web.ServerRunner(web.Server(self._on_webhook, access_log=None))
         await receiver.setup()
         try:
-            await web.TCPSite(receiver, "127.0.0.1", 0).start()
-            adapt_settings(self._settings, receiver.addresses[0][1])
+            origin = await self._listen(receiver)
+            adapt_settings(self._settings, receiver.addresses[0][1], origin)
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(it) for it in (self._link.run(), self._approve())]
                 await self._start()
@@ -109,6 +109,11 @@ class Product:
                     task.cancel()
         finally:
             await receiver.cleanup()
+
+    async def _listen(self, receiver: web.ServerRunner) -> str:
+        """Start the receiver of notifications, and return its URL without the port."""
+        await web.TCPSite(receiver, "127.0.0.1", 0).start()
+        return "http://127.0.0.1"
 
     async def _connect(self) -> None:
         await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")

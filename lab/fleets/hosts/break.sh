@@ -109,7 +109,7 @@ case "$*" in
 "engine-disk-full on") fill lb '~/.local/state/old-logs.tar' && sleep 5 && freeze app2 ;;
 "engine-disk-full off") on lb sh -c 'rm -f ~/.local/state/old-logs.tar'; unfreeze app2 ;;
 
-"engine-dies on") freeze app2 && sleep 2 && power_off lb && sleep 30 && power_on lb ;;
+"engine-dies on") freeze app2 && sleep 2 && power_off lb && sleep 75 && power_on lb ;;
 "engine-dies off") { is_on lb || power_on lb; } && unfreeze app2 ;;
 *) echo "Unknown scenario: $*. See fleet.toml." >&2; exit 2 ;;
 esac

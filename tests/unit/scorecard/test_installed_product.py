@@ -49,6 +49,7 @@ async def test_the_engine_is_installed_first_and_the_nodes_join_in_order(tmp_pat
         "lb node token create scorecard --mode auto --quiet --listen 10.77.0.10:8700",
         "app1 node join token:made-up --yes --install",
         "db node join token:made-up --yes --install",
+        "lb node spread --yes",
     ]
     settings = tomllib.loads((home / "incident-commander.toml").read_text())
     assert set(settings["notify"]) == {"webhook", "ntfy"}

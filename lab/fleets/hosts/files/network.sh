@@ -1,6 +1,7 @@
 # PID 1 of the fleet: starts the third party and boots the hosts.
 . "$HERE/../common/build_network.sh"
 ip address add 10.77.0.50/24 dev lan
+ip address add 10.77.0.60/24 dev lan  # The receivers of notifications.
 /usr/bin/python3 -B "$HERE/files/rates.py" "$MOUNTS/third-party-hangs" &
 
 add_host lb 10.77.0.10
