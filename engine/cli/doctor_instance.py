@@ -11,18 +11,16 @@ from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.doctor_notify import unusable_secret
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
-from engine.cli.node_report import node_findings, paging_finding
+from engine.cli.node_report import node_findings
+from engine.cli.redundancy_report import redundancy_findings
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
-from engine.core.types import AgentId, AuthorId
 from engine.incidents.postmortem.escaping import plain
 from engine.server.actuator_status import wait_for_actuator
-from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
-from engine.server.nodes.enrolment import server_at
 from engine.server.notifier_client import notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
@@ -31,8 +29,6 @@ from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order
 from engine.telemetry.samples import USERS
 from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
-REDUNDANT_BUS_SERVERS = 3
-"""Number of bus servers needed to tolerate the loss of any one."""
 ACTUATOR_WAIT_S = 5.0
 """Time that the actuator gets to enter an epoch that has just begun."""
 STATUSES = {
@@ -72,13 +68,12 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     paths = DataPaths(root)
     yield from ledger_faults(state.notices)
     yield from _swarm(state)
-    yield from _single_points_of_failure(state, paths)
     yield from (_with_release(it, paths, state) for it in _actuator(paths))
     yield from isolation_findings(paths)
     yield from database_rights(paths)
     yield from node_findings(state)
     yield _check_notifications(paths)
-    yield from _paging(state, paths)
+    yield from redundancy_findings(state, paths)
 
 
 def site_findings(state: ScreenState) -> Iterator[DoctorFinding]:
@@ -114,18 +109,6 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
                 f"opened {_ago(now_ms - incident.opened_ms)}"
             )
             yield DoctorFinding("incident", DoctorStatus.WARN, detail, f"{COMMAND} incident list")
-
-
-def _paging(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
-    """Report whether anybody is paged if the engine's host goes down."""
-    if paths.apart is not None or not paths.settings.exists():
-        return  # An AWS deployment has its own alarms, and the demo needs none.
-    try:
-        orders = notify_settings_of(paths)
-    except Malformed:
-        return  # Reported by ``_check_notifications``.
-    has_heartbeat = orders is not None and orders.tell is not None and orders.tell.heartbeat
-    yield paging_finding(state, has_heartbeat=has_heartbeat)
 
 
 def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
@@ -205,40 +188,6 @@ def _swarm(state: ScreenState) -> Iterator[DoctorFinding]:
         yield DoctorFinding(
             "automation", DoctorStatus.MISSING, "frozen: no fixes run", f"{COMMAND} unfreeze"
         )
-
-
-def _single_points_of_failure(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
-    """Report the nodes that are single points of failure. Skipped on a single-node installation."""
-    swarm = state.swarm
-    places = {it.place for it in state.services.values()} | {
-        it.place for it in state.agents.values()
-    }
-    if swarm is None or not swarm.ready or places == {ENGINE_HOST}:
-        return  # Without a quorum nothing is decided anyway.
-    well = [it for it in state.agents.values() if it.health is Health.OK]
-    stands = {AgentId(AuthorId(it.id)): it.place for it in well}
-    buses = [ENGINE_HOST, *(it for it in sorted(places) if it and server_at(paths, it) is not None)]
-    named = [
-        it or "the engine's host" for it in single_points_of_failure(stands, swarm.quorum, buses)
-    ]
-    if not named:
-        yield DoctorFinding(
-            "redundancy", DoctorStatus.OK, "the agents keep a quorum if any one machine fails"
-        )
-        return
-    hint = (
-        f"{COMMAND} node spread"
-        if len(places) >= swarm.n
-        else f"add {swarm.n - len(places)} more nodes, then run: {COMMAND} node spread"
-    )
-    if len(buses) < REDUNDANT_BUS_SERVERS:
-        hint += "; for three bus servers, run node join --bus HOST:PORT on two nodes"
-    yield DoctorFinding(
-        "redundancy",
-        DoctorStatus.WARN,
-        f"single points of failure for all decisions: {', '.join(named)}",
-        hint,
-    )
 
 
 def _actuator(paths: DataPaths) -> Iterator[DoctorFinding]:

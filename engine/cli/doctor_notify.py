@@ -1,7 +1,6 @@
 """The ``[notify]`` checks of ``doctor``: would notifications be delivered? Nothing is sent."""
 
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.process_view import ProcessView
@@ -9,34 +8,17 @@ from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.notify.oncall_schedule import schedule_gaps
-from engine.notify.secrets import SECRETS, Secrets, variable_of
+from engine.notify.secrets import SECRETS, Secrets, needed_secrets, variable_of
 from engine.notify.settings import HANDOVER, NotifierProcessConfig, NotifyConfig
 from engine.remediation.orchestrators.command_safety import objection_to
 
-
-class _ChannelSecrets(NamedTuple):
-    needed: tuple[str, ...] = ()
-    better: tuple[tuple[str, str], ...] = ()
-    """Optional secrets, each with the consequence of leaving it out."""
-
-
-_CHANNEL_SECRETS = {
-    "slack": _ChannelSecrets(
-        ("slack-bot-token",), (("slack-app-token", "responders cannot acknowledge in Slack"),)
-    ),
-    "pagerduty": _ChannelSecrets(
-        ("pagerduty-routing-key",),
-        (("pagerduty-api-token", "acknowledgements in PagerDuty are not received"),),
-    ),
-    "webhook": _ChannelSecrets(better=(("webhook-secret", "receivers cannot verify the sender"),)),
-    "apprise": _ChannelSecrets(("apprise-urls",)),
-    "telegram": _ChannelSecrets(("telegram-bot-token",)),
-    "discord": _ChannelSecrets(("discord-bot-token",)),
-    "ntfy": _ChannelSecrets(
-        better=(("ntfy-token", "anybody who knows the topic's name can read the pages"),)
-    ),
-    "teams": _ChannelSecrets(("teams-webhook-url",)),
+_OPTIONAL_SECRETS = {
+    "slack": (("slack-app-token", "responders cannot acknowledge in Slack"),),
+    "pagerduty": (("pagerduty-api-token", "acknowledgements in PagerDuty are not received"),),
+    "webhook": (("webhook-secret", "receivers cannot verify the sender"),),
+    "ntfy": (("ntfy-token", "anybody who knows the topic's name can read the pages"),),
 }
+"""Each channel's optional secrets, with the consequence of leaving one out."""
 
 
 def examine_notify(
@@ -108,7 +90,7 @@ def unusable_secret(tell: NotifyConfig, notifier_pid: int) -> DoctorFinding | No
         return None
     folder = notifier.config_directory(tell.secrets)
     for way in NotifierProcessConfig(tell).ways:
-        for name in _needed_secrets(way, tell):
+        for name in needed_secrets(way, tell):
             if notifier.environment.get(variable_of(name), "").strip():
                 continue
             if problem := notifier.secret_file_problem(folder / name):
@@ -128,20 +110,8 @@ def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
         yield from _check_channel(HANDOVER, NotifyConfig(), Secrets())
 
 
-def _needed_secrets(way: str, tell: NotifyConfig) -> list[str]:
-    needed = list(_CHANNEL_SECRETS.get(way, _ChannelSecrets()).needed)
-    if way == "webhook" and tell.webhook is True:
-        needed.append("webhook-url")
-    if way == "ntfy" and tell.ntfy is True:
-        needed.append("ntfy-url")
-    if way == "mail" and tell.smtp.user:
-        needed.append("smtp-password")
-    return needed
-
-
 def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
-    wants = _CHANNEL_SECRETS.get(way, _ChannelSecrets())
-    found = [_secret(f"notify {way}", name, secrets) for name in _needed_secrets(way, tell)]
+    found = [_secret(f"notify {way}", name, secrets) for name in needed_secrets(way, tell)]
     if way == "command" and (objection := objection_to(tell.command)):
         found.append(
             DoctorFinding(
@@ -157,7 +127,7 @@ def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[D
         DoctorStatus.OK,
         f"configured; to test it, run: {COMMAND} notify test {way}",
     )
-    for name, without in wants.better:
+    for name, without in _OPTIONAL_SECRETS.get(way, ()):
         if _secret(way, name, secrets).status is not DoctorStatus.OK:
             yield DoctorFinding(
                 f"notify {way}",

@@ -11,13 +11,14 @@ from engine.cli.bus_servers import add_bus_arguments, run_bus
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
 from engine.cli.join_tokens import add_token_arguments, run_token
-from engine.cli.move_agents import move_agents, spread_agents
+from engine.cli.move_agents import move_agents
 from engine.cli.node_add import add_node
 from engine.cli.node_report import move_warnings, node_table
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.service_argument import service_argument
+from engine.cli.spread import add_spread_arguments, run_spread
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -39,6 +40,7 @@ from engine.core.types import (
 from engine.server.nodes.agent_placement import ENGINE_HOST
 from engine.server.nodes.enrolment import request_of
 from engine.server.nodes.join_protocol import decode_unverified_request
+from engine.server.nodes.standby_registry import StandbyRegistry
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
@@ -157,10 +159,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_engine_arguments(permit)
     spread = actions.add_parser(
         "spread",
-        help="distribute the agent processes over all nodes (monitored machines); each moved "
-        "agent gets a new signing key",
+        help="distribute the agents, three message bus servers and a standby notifier over the "
+        "nodes (monitored machines), and report which losses the result survives",
     )
-    add_engine_arguments(spread)
+    add_spread_arguments(spread)
     remove = actions.add_parser("remove", help="remove a node and stop monitoring its services")
     remove.add_argument("name", help="remove the node with this name")
     add_engine_arguments(remove)
@@ -192,8 +194,7 @@ def run(args: argparse.Namespace) -> int:
         case "spread":
             if not isinstance(where, DataPaths):
                 raise CommandError("node spread works only on the engine's host", exit_code=2)
-            paths = where
-            run_engine_request(lambda: spread_agents(paths))
+            run_spread(where, args)
         case "token":
             run_token(where, args)
         case "bus":
@@ -368,5 +369,8 @@ async def _remove(where: DataPaths | RemoteEngine, name: AuthorId) -> None:
         await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
     ordered = await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
     await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    if isinstance(where, DataPaths) and StandbyRegistry(where).node() == name:
+        StandbyRegistry(where).clear()
+        _print_line(f"{name} ran the standby notifier. For a new one, run: {COMMAND} node spread")
     more = f"; no longer monitored: {', '.join(sorted(gone))}" if gone else ""
     _print_line(f"node {name} was removed{more}")

@@ -115,10 +115,12 @@ def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
     return DoctorFinding("monitor", DoctorStatus.WARN, f"{name} is enrolled but has never run", fix)
 
 
-def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
+def paging_finding(state: ScreenState, *, has_heartbeat: bool, standby: str = "") -> DoctorFinding:
     """Report whether anybody would be paged if the engine's host, which runs the notifier, went down."""
     monitors = (it for it in state.nodes.values() if it.role is NodeRole.MONITOR and it.reachable)
     pagers = [f"external monitor {it.name}" for it in monitors]
+    if standby:
+        pagers.insert(0, f"the standby notifier on {standby}")
     if has_heartbeat:
         pagers.append("the service that receives the heartbeat")
     if pagers:

@@ -14,6 +14,7 @@ import platformdirs
 
 from engine.core.codec import Malformed
 from engine.core.process.child_config import hidden_environment, read_secret_file
+from engine.notify.settings import NotifyConfig
 
 SECRETS: Mapping[str, str] = {
     "slack-bot-token": "xoxb-…, from your Slack app",
@@ -32,6 +33,22 @@ SECRETS: Mapping[str, str] = {
     "ntfy-token": "tk_…, an access token of your ntfy server",
 }
 """A description of each secret, by name."""
+
+
+def needed_secrets(channel: str, notify: NotifyConfig) -> list[str]:
+    """Return the names of the secrets without which ``channel`` cannot send."""
+    needed = {
+        "slack": "slack-bot-token",
+        "pagerduty": "pagerduty-routing-key",
+        "apprise": "apprise-urls",
+        "telegram": "telegram-bot-token",
+        "discord": "discord-bot-token",
+        "teams": "teams-webhook-url",
+        "webhook": "webhook-url" if notify.webhook is True else "",
+        "ntfy": "ntfy-url" if notify.ntfy is True else "",
+        "mail": "smtp-password" if notify.smtp.user else "",
+    }.get(channel)
+    return [needed] if needed else []
 
 
 def variable_of(name: str) -> str:

@@ -1,6 +1,7 @@
 """The engine's client for the notifier: sends the current state and relays acknowledgements and notes."""
 
 import asyncio
+import socket
 from collections import deque
 from collections.abc import Callable, Mapping
 
@@ -24,6 +25,7 @@ from engine.notify.engine_status import CurrentUserImpact, EngineStatusReport, N
 from engine.notify.responses import NOTIFIER_AUTHOR
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.remediation.resources.bindings import Binding
+from engine.server.nodes.own_host_incidents import OwnHostIncidents
 from engine.summary.impact import ImpactTracker
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -75,6 +77,7 @@ class NotifierClient:
         self._told: EngineStatusReport | None = None
         self._heard_ms = clock.monotonic_ns() // 1_000_000
         self._lonely = ""
+        self._own_host = OwnHostIncidents(socket.gethostname())
 
     @property
     def notices(self) -> tuple[str, ...]:
@@ -92,6 +95,7 @@ class NotifierClient:
 
     async def tell(self, situation: EngineStatusReport) -> None:
         """Send the given status report to the notifier if the report has changed or a heartbeat is due."""
+        situation = self._own_host.held_back(situation, self._clock.monotonic_ns() // 1_000_000)
         if self._caller is None:
             self._lonely = _no_channel_notice(situation)
             return

@@ -1,4 +1,4 @@
-"""The notifier's process. Each cluster has one, and only it holds the notification tokens."""
+"""The notifier's process. Each cluster has one, which sends all notifications while the engine runs."""
 
 import asyncio
 from collections import deque
@@ -138,14 +138,18 @@ class Notifier:
         journal: DeliveryJournal,
         session: aiohttp.ClientSession,
         clock: Clock,
+        secrets: Secrets | None = None,
     ) -> None:
-        """Set up the channels and resume from the state in ``journal``."""
+        """Set up the channels and resume from the state in ``journal``.
+
+        By default, the secrets are those in the directory that the settings name.
+        """
         self._paths = paths
         self._signer = signer
         self._journal = journal
         self._clock = clock
         self._tell = tell = orders.tell or NotifyConfig()
-        secrets = Secrets(tell.secrets)
+        secrets = secrets or Secrets(tell.secrets)
         crew = list(
             build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
         )

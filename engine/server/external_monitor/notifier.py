@@ -1,8 +1,9 @@
 """Sends the external monitor's notifications, using the same notifier code as the engine."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import aiohttp
@@ -18,10 +19,12 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.journal import DeliveryJournal
+from engine.notify.message import NotificationMessage
+from engine.notify.secrets import Secrets, variable_of
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.server.notifier_process import Notifier
 
-__all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier"]
+__all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier", "run_standby_notifier"]
 
 SituationSource = Callable[[str], EngineStatusReport]
 """A function that takes the monitor's public key in hex and returns the current state."""
@@ -61,12 +64,29 @@ async def run_monitor_notifier(
     if os.geteuid() == 0 and ways.tell is not None and ways.tell.public_url:
         log.warning("public_url_ignored", fix="run the external monitor as a user other than root")
         ways = replace(ways, tell=replace(ways.tell, public_url=""))
+    await _run(folder, partial(_MonitorNotifier, look, ways, None), clock)
+
+
+async def run_standby_notifier(
+    folder: Path,
+    ways: NotifierProcessConfig,
+    secrets: Mapping[str, str],
+    look: SituationSource,
+    on_paged: Callable[[], None],
+    clock: Clock,
+) -> None:
+    """Send the standby's notifications until cancelled. ``on_paged`` is called for each delivered page."""
+    given = Secrets(str(folder), {variable_of(name): it for name, it in secrets.items()})
+    await _run(folder, partial(_StandbyNotifier, on_paged, look, ways, given), clock)
+
+
+async def _run(folder: Path, create: Callable[..., Notifier], clock: Clock) -> None:
     paths = DataPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
-            await _MonitorNotifier(look, paths, ways, signer, journal, session, clock).run()
+            await create(paths, signer, journal, session, clock).run()
 
 
 class _MonitorNotifier(Notifier):
@@ -75,14 +95,15 @@ class _MonitorNotifier(Notifier):
     def __init__(
         self,
         look: SituationSource,
-        paths: DataPaths,
         ways: NotifierProcessConfig,
+        secrets: Secrets | None,
+        paths: DataPaths,
         signer: Signer,
         journal: DeliveryJournal,
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:
-        super().__init__(paths, ways, signer, journal, session, clock)
+        super().__init__(paths, ways, signer, journal, session, clock, secrets)
         self._look = look
         self._watcher = signer.public_key.hex()
 
@@ -90,3 +111,28 @@ class _MonitorNotifier(Notifier):
         """Fetch the current outage status, then decide which notifications to send."""
         self.hear(self._look(self._watcher))
         super().think()
+
+
+class _StandbyNotifier(_MonitorNotifier):
+    """A monitor's notifier that shares its bots with the engine's notifier."""
+
+    def __init__(
+        self,
+        on_paged: Callable[[], None],
+        look: SituationSource,
+        ways: NotifierProcessConfig,
+        secrets: Secrets,
+        paths: DataPaths,
+        signer: Signer,
+        journal: DeliveryJournal,
+        session: aiohttp.ClientSession,
+        clock: Clock,
+    ) -> None:
+        super().__init__(look, ways, secrets, paths, signer, journal, session, clock)
+        self._on_paged = on_paged
+        # A chat service delivers each click to one listener, which must be the engine's.
+        self._ears = {name: it for name, it in self._ears.items() if name == "PagerDuty"}
+
+    def _called(self, way: str, message: NotificationMessage) -> None:
+        super()._called(way, message)
+        self._on_paged()

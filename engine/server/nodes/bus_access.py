@@ -25,7 +25,9 @@ from engine.consensus.bus.remote import (
 )
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.codec import Malformed
+from engine.server.nodes.bus_servers import BusServers, free_bus_address
 from engine.server.nodes.enrolment import hosted_at, server_at
+from engine.server.nodes.standby_registry import StandbyRegistry
 from engine.stream.remote_listener import read_remote_listener_status
 
 if TYPE_CHECKING:
@@ -46,8 +48,6 @@ USER_IMPACT_SUBJECT = "trouble.engine"
 USER_IMPACT_EVERY_POLLS = 6
 """Number of polls between two messages to external monitors about user impact."""
 POLL_INTERVAL_S = 0.5
-MAX_PORT_TRIES = 16
-"""Number of ports to try, starting after the UI port."""
 log = structlog.get_logger()
 
 
@@ -83,7 +83,9 @@ async def sync_bus_access(
             anew = replace(wanted, members={}) != replace(before, members={})
             _signal_bus_server(supervisor, signal.SIGTERM if anew else signal.SIGHUP)
             log.info("bus_lets_in", at=wanted.urls, callers=sorted(wanted.members))
-        news = wanted, now.epoch, [hosted_at(paths, it) for it in amendments_of(now).posts]
+        posts, servers = amendments_of(now).posts, BusServers(paths)
+        duties = [(hosted_at(paths, it), servers.is_wanted(it)) for it in posts]
+        news = wanted, now.epoch, duties, StandbyRegistry(paths).node() if posts else ""
         if news != told:
             told, changed_at = news, looks
         if looks - changed_at in ANNOUNCE_AT_POLLS:
@@ -114,24 +116,11 @@ def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> Remo
     host, _, port = outside.url.removeprefix("wss://").rpartition(":")
     known = before.servers[0].callers if before.servers else ""
     own = server.own_server(
-        paths, known if known.rpartition(":")[0] == host else _free_address(host, int(port))
+        paths, known if known.rpartition(":")[0] == host else free_bus_address(host, int(port))
     )
     others = (server_at(paths, it) for it in sorted(amendments_of(now).posts))
     servers: tuple[RemoteBusServer, ...] = (own, *(it for it in others if it is not None))
     return RemoteBusConfig(servers, members, before.password or secrets.token_urlsafe(32))
-
-
-def _free_address(host: str, port: int) -> str:
-    """Return ``host:N`` for a message bus server, with N above ``port`` and ports N and N+1 both free.
-
-    One port is for clients, and the other is for other bus servers.
-    """
-    for number in range(port + 1, min(port + MAX_PORT_TRIES, 65_534)):
-        if server.is_address_free(f"{host}:{number}") and server.is_address_free(
-            f"{host}:{number + 1}"
-        ):
-            return f"{host}:{number}"
-    raise Malformed(f"{host} has no two free ports after {port}")
 
 
 def _members(paths: "DataPaths", now: "Genesis") -> Iterator[tuple[str, RemoteBusMember]]:

@@ -4,9 +4,12 @@ Joins that need an operator go through files in the data directory. For each inv
 ``node add`` writes a one-time key and reads the node's newest request.
 """
 
+import socket
 from collections.abc import Mapping
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import msgspec
 from cryptography import x509
@@ -15,6 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from engine.config.loader import settings_of
 from engine.consensus.bus.nkey import validate_bus_key
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, read_remote_bus
+from engine.consensus.bus.server import is_local_host
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -31,6 +35,7 @@ from engine.core.io.shared_files import (
     remove_file,
 )
 from engine.core.paths import DataPaths
+from engine.core.process.child_config import read_child_config
 from engine.core.signing import Verifier
 from engine.core.types import (
     AgentId,
@@ -41,20 +46,27 @@ from engine.core.types import (
     LedgerEntry,
     ServiceName,
 )
+from engine.notify.secrets import Secrets
+from engine.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
 from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
+from engine.server.external_monitor.standby_settings import StandbySettings, standby_channels
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.join_protocol import (
+    FRESH_MS,
     AgentProgress,
     ExpectedNode,
     NodeRequest,
     NodeResponse,
     ProbeAddress,
+    StandbyReport,
     decode_unverified_request,
     is_signed_by,
     progress_in,
     read_request,
+    standby_report_in,
     token_refusal,
 )
+from engine.server.nodes.standby_registry import StandbyRegistry
 from engine.stream.invitation import address_of
 from engine.stream.saved_engines import is_name
 from engine.stream.wire import MAX_COMMAND_BYTES
@@ -92,10 +104,14 @@ class Enrolment:
         self._verifier = verifier
         self._clock = clock
         self._bus_servers = BusServers(paths)
+        self._standby = StandbyRegistry(paths)
 
     def answer(self, raw: bytes) -> SocketReply:
         """Handle a node's signed request. Return a ``NodeResponse`` as JSON, or the reason for rejection."""
         try:
+            if (report := standby_report_in(raw)) is not None:
+                settings = msgspec.json.encode(self._answer_standby(raw, report))
+                return SocketReply(settings.decode(), refused=False)
             progress = progress_in(raw)
             welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
         except (Malformed, OSError) as error:
@@ -133,6 +149,8 @@ class Enrolment:
             word=_newest_freeze_command(self._paths),
             awaited=bool(awaited_key(self._paths, name, now_ms)),
             bus_denied=request.server not in (None, server_at(self._paths, name)),
+            bus_wanted=self._bus_servers.is_wanted(name),
+            standby=self._standby.node(self._node_keys()),
         )
         if request.known >= genesis.epoch:
             return welcome
@@ -223,6 +241,32 @@ class Enrolment:
             )
         return NodeResponse()
 
+    def _node_keys(self) -> dict[AuthorId, bytes]:
+        posts = amendments_of(self._replay.council.genesis).posts
+        return {name: it.public_key for name, it in posts.items()}
+
+    def _answer_standby(self, raw: bytes, report: StandbyReport) -> StandbySettings:
+        """Store the standby's report, and return the settings and secrets of the running notifier.
+
+        Raises:
+            Malformed: The report is stale, or does not come from the standby's node.
+        """
+        keys, council, now_ms = self._node_keys(), self._replay.council, self._clock.unix_ms()
+        is_standby = report.node == self._standby.node(keys) and report.cluster == council.cluster
+        if not is_standby or not is_signed_by(raw, keys.get(report.node, b""), self._verifier):
+            raise Malformed("this report is not signed by the standby's node")
+        if abs(now_ms - report.at_ms) > FRESH_MS:
+            raise Malformed("the node's clock and the engine's clock differ by more than a minute")
+        host, site = socket.gethostname(), _site_on_this_host(self._promise())
+        services = tuple(str(it.name) for it in council.manifest.service if not it.place)
+        self._standby.take(report, now_ms, host, site, services)
+        notify = None
+        if self._paths.teller_orders.exists():
+            notify = read_child_config(self._paths.teller_orders, NotifierProcessConfig).tell
+        notify = notify or NotifyConfig()
+        channels = standby_channels(notify, Secrets(notify.secrets, {}))
+        return StandbySettings(council.manifest.name, host, services, site, channels)
+
     def _far(self, name: AuthorId) -> RemoteBusConfig:
         """Return the message bus settings for the named node.
 
@@ -261,6 +305,15 @@ class Enrolment:
                     )
         if request.server is not None:
             self._bus_servers.request(request.name, request.public_key, request.server)
+
+
+def _site_on_this_host(probe: ProbeAddress) -> str:
+    """Return the name of the probed site if the probe's URL is an address of this host, else ""."""
+    address = urlsplit(probe.url).hostname or ""
+    with suppress(ValueError):  # Resolving a name could block the engine.
+        if address in LOOPBACK or is_local_host(str(ip_address(address))):
+            return probe.host or ("" if address in LOOPBACK else address)
+    return ""
 
 
 def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:

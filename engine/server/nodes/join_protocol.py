@@ -16,6 +16,7 @@ from engine.core.codec import Malformed, decode, encode
 from engine.core.installation import COMMAND
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, Signed
+from engine.server.external_monitor.standby_detector import MAX_OUTAGES, EngineOutage
 from engine.stream.saved_engines import is_name
 
 __all__ = [
@@ -28,11 +29,13 @@ __all__ = [
     "NodeRequest",
     "NodeResponse",
     "ProbeAddress",
+    "StandbyReport",
     "decode_unverified_request",
     "is_signed_by",
     "progress_in",
     "read_request",
     "signed_request",
+    "standby_report_in",
     "token_refusal",
 ]
 
@@ -130,6 +133,17 @@ class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag
     cpu_s: int
 
 
+class StandbyReport(msgspec.Struct, frozen=True, tag="standby-report"):
+    """The standby notifier's request for its settings, with the engine's outages that it has seen."""
+
+    cluster: Digest
+    node: AuthorId
+    at_ms: int
+    can_page: bool
+    """Whether the settings that the node has stored contain a paging channel."""
+    outages: Annotated[tuple[EngineOutage, ...], msgspec.Meta(max_length=MAX_OUTAGES)] = ()
+
+
 class ProbeAddress(msgspec.Struct, frozen=True, omit_defaults=True):
     """The URL and host name of the user-facing probe. Empty if the engine has no probe."""
 
@@ -168,9 +182,13 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the node has asked to run a bus server and no operator has allowed it."""
     next_charters: str = ""
     """The proofs of the next epochs that the node lacks. They replace ``charters`` if that is too large."""
+    bus_wanted: bool = False
+    """Whether ``node spread`` has chosen this node for a bus server that it does not run yet."""
+    standby: str = ""
+    """The node that runs the standby notifier, if any."""
 
 
-def signed_request(request: NodeRequest | AgentProgress, signer: Signer) -> bytes:
+def signed_request(request: NodeRequest | AgentProgress | StandbyReport, signer: Signer) -> bytes:
     """Sign a node's request to the engine, and return it as an encoded message."""
     payload = encode(request)
     return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
@@ -201,6 +219,14 @@ def progress_in(raw: bytes) -> AgentProgress | None:
     """
     try:
         return decode(decode(raw, Signed).payload, AgentProgress)
+    except Malformed:
+        return None
+
+
+def standby_report_in(raw: bytes) -> StandbyReport | None:
+    """Decode a message as the standby's report, without checking the signature. Return None for other kinds."""
+    try:
+        return decode(decode(raw, Signed).payload, StandbyReport)
     except Malformed:
         return None
 

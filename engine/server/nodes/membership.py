@@ -1,6 +1,7 @@
 """A node's stored membership in a swarm: its identity, the cluster configuration and bus access."""
 
 import secrets
+import shutil
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -20,6 +21,7 @@ from engine.core.io.toml_files import toml_text
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.core.types import AuthorId
+from engine.server.external_monitor.standby_settings import StandbySettings
 from engine.server.nodes.join_protocol import (
     ABOUT,
     AgentProgress,
@@ -27,6 +29,7 @@ from engine.server.nodes.join_protocol import (
     NodeInventory,
     NodeRequest,
     NodeResponse,
+    StandbyReport,
     signed_request,
 )
 from engine.server.nodes.names import resolve_name_conflicts
@@ -81,8 +84,9 @@ class NodeCredentials:
         replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
 
     def forget(self) -> None:
-        """Delete the node's keys and its record of the engine."""
+        """Delete the node's keys, its record of the engine and any secrets of the standby notifier."""
         known = self.known
+        shutil.rmtree(self.standby_directory, ignore_errors=True)
         for file in (self._key, self._bus_key(known), self._known):
             file.unlink(missing_ok=True)
 
@@ -116,6 +120,11 @@ class NodeCredentials:
 
     def _bus_key(self, known: SavedEngine) -> Path:
         return self.paths.bus_credential(known.person).with_suffix(".key")
+
+    @property
+    def standby_directory(self) -> Path:
+        """The private directory of the standby notifier. It exists only on the standby's node."""
+        return self.paths.actuator / "standby"
 
     @property
     def serves(self) -> str:
@@ -199,6 +208,23 @@ class NodeCredentials:
         command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
         await RemoteEngine(self.known, self.signer).say(lambda: command)
 
+    async def report_standby(self, report: StandbyReport) -> StandbySettings:
+        """Send the standby notifier's report to the engine, and return its current settings.
+
+        Raises:
+            EngineUnavailable: The engine does not respond, or does not know the key.
+            Malformed: This node is not the standby, or the response is invalid.
+        """
+        signed = signed_request(report, self.signer)
+        command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
+        reply = await RemoteEngine(self.known, self.signer).say(lambda: command)
+        if not reply.accepted:
+            raise Malformed(reply.reason.removeprefix("refused: "))
+        try:
+            return msgspec.json.decode(reply.reason, type=StandbySettings)
+        except msgspec.DecodeError:
+            raise Malformed("the engine sent invalid settings; upgrade this node") from None
+
     def take(self, welcome: NodeResponse) -> None:
         """Save the cluster configuration from the engine's response in the node's data directory.
 
@@ -230,6 +256,7 @@ class NodeCredentials:
             far=welcome.far,
             hosts=welcome.hosts,
             word=welcome.word,
+            standby=welcome.standby,
         )
         replace_file(self._welcome, msgspec.json.encode(kept), mode=PRIVATE)
 
