@@ -203,9 +203,10 @@ async def _apply(paths: DataPaths, plan: SpreadPlan) -> None:
         late += [f"the bus server on {it}" for it in plan.buses if it not in working]
     if not plan.standby:
         registry.clear()
-    elif plan.standby != plan.former_standby:
-        _print(f"starting the standby notifier on {plan.standby}")
-        registry.assign(plan.standby, keys[AuthorId(plan.standby)])
+    elif plan.standby not in plan.skipped:
+        if plan.standby != plan.former_standby:
+            _print(f"starting the standby notifier on {plan.standby}")
+            registry.assign(plan.standby, keys[AuthorId(plan.standby)])
         expected = (True,) if _channels(paths).can_page else (True, False)
         _, is_done = await _wait(paths, lambda it: registry.can_page(it.at_ms) in expected)
         late += [] if is_done else [f"the standby notifier on {plan.standby}"]
