@@ -1,7 +1,6 @@
 """The engine's client for the notifier: sends the current state and relays acknowledgements and notes."""
 
 import asyncio
-import socket
 from collections import deque
 from collections.abc import Callable, Mapping
 
@@ -77,7 +76,7 @@ class NotifierClient:
         self._told: EngineStatusReport | None = None
         self._heard_ms = clock.monotonic_ns() // 1_000_000
         self._lonely = ""
-        self._own_host = OwnHostIncidents(socket.gethostname())
+        self._own_host = OwnHostIncidents()
 
     @property
     def notices(self) -> tuple[str, ...]:

@@ -2,12 +2,12 @@
 
 from msgspec.structs import replace
 
+from engine.checks.network.catalogue import HOST_DOWN
 from engine.notify.engine_status import EngineStatusReport, OpenProblem
 from engine.server.nodes.reports import ENGINE
 
 __all__ = ["OwnHostIncidents"]
 
-HOST_DOWN_CHECK = "host.down"
 HOLD_MS = 120_000
 """Time that the agents get to close the incident. If it is still open then, it is notified."""
 
@@ -18,8 +18,7 @@ class OwnHostIncidents:
     A running engine can learn of one only after the outage, for which the standby has paged.
     """
 
-    def __init__(self, host: str) -> None:
-        self._names = {"", ENGINE, host}
+    def __init__(self) -> None:
         self._first_seen_ms: dict[str, int] = {}
 
     def held_back(self, status: EngineStatusReport, now_ms: int) -> EngineStatusReport:
@@ -37,8 +36,4 @@ class OwnHostIncidents:
 
     def _is_own(self, problem: OpenProblem) -> bool:
         found = problem.finding
-        return (
-            found is not None
-            and found.check == HOST_DOWN_CHECK
-            and found.object.name in self._names
-        )
+        return found is not None and found.check == HOST_DOWN.id and found.object.name == ENGINE

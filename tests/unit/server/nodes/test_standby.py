@@ -144,7 +144,7 @@ def test_the_returning_engine_holds_back_only_the_incident_about_its_own_host():
         finding = ShownFinding("00", "host.down", FindingObject("host", host), "")
         return OpenProblem(host, host, "", NotificationStage.PEOPLE, finding=finding)
 
-    status = EngineStatusReport(0, "shop", "00", 0, troubles=(down("lb"), down("db")))
-    incidents = OwnHostIncidents("lb")
+    status = EngineStatusReport(0, "shop", "00", 0, troubles=(down("engine"), down("db")))
+    incidents = OwnHostIncidents()
     assert [it.key for it in incidents.held_back(status, 0).troubles] == ["db"]
     assert incidents.held_back(status, HOLD_MS) == status
