@@ -1,10 +1,19 @@
-"""The standby's secrets, over the engine's real TLS listener."""
+"""The standby on a node that has joined over the engine's real TLS listener."""
 
+import asyncio
+
+import msgspec
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
+from engine.consensus.bus.memory import MemoryBus
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.notify import grouping
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.server.external_monitor import standby_detector
+from engine.server.external_monitor.standby_settings import StandbyChannels, StandbySettings
 from engine.server.nodes import standby
 from engine.server.nodes.join_protocol import StandbyReport
 from engine.server.nodes.standby import StandbyRole
@@ -59,3 +68,40 @@ async def test_the_standby_follows_a_changed_secret_and_deletes_it_in_the_end(sw
         await until(lambda: not node.standby_directory.exists())
     finally:
         await role.stop()
+
+
+async def test_the_standby_sends_one_page_and_one_recovery_notice(tmp_path, monkeypatch, capsys):
+    for name, value in {"STOPPED_PAGE_AFTER_MS": 0, "CONFIRM_MS": 1, "STABLE_MS": 0}.items():
+        monkeypatch.setattr(standby_detector, name, value)
+    monkeypatch.setattr(grouping, "RESOLVE_DELAY_MS", 0)
+    monkeypatch.setattr(standby, "STEP_EVERY_S", 0.05)
+    instance, received = Instance(tmp_path, monkeypatch), []
+    async with instance.running():
+        await instance.command("node token create t --quiet")
+        node = await instance.join(capsys.readouterr().out.strip(), "app1", "shop")
+
+    async def receive(request):
+        received.append(await request.json())
+        return web.json_response({"event": "message"})
+
+    async with RawTestServer(receive) as server:
+        channels = StandbyChannels(NotifyConfig(ntfy=str(server.make_url("/on-call"))))
+        node.standby_directory.mkdir()
+        settings = msgspec.json.encode(StandbySettings("shop", "lb", channels=channels))
+        (node.standby_directory / "settings.json").write_bytes(settings)
+        role, bus = StandbyRole(node, SystemClock()), MemoryBus()
+        await role.follow("app1")
+        listening = asyncio.create_task(role.listen(bus, instance.council.genesis))
+        record = node.standby_directory / "outages.json"
+        try:
+            await asyncio.sleep(0)  # The role subscribes.
+            await bus.publish("witness.app2", b"0")
+            await until(lambda: record.exists() and "delivered" in record.read_text())
+            await bus.publish("trouble.engine", b"0")
+            await until(lambda: len(received) > 1)
+        finally:
+            listening.cancel()
+            await role.stop()
+    page, recovery = received
+    assert "engine on lb is not responding" in page["title"]
+    assert page["priority"] > recovery["priority"]
