@@ -150,11 +150,13 @@ def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[H
         first.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", *allowed))
         first.wait_for(name, "waiting for")
         (word,) = re.findall(r"join (\S+)", first.said(name))
-        bus = ("--bus", f"{host.address}:8800") if host.number < 4 else ()
+        bus = ("--bus", f"{host.address}:8800") if host.number == 2 else ()
         host.start("join", *command("join", word, *looks(host), *bus))
         first.wait_for(name, "monitored from now on")
     assert "keep a quorum if" not in first.doctor()
-    first.does("place", "spread")
+    spread = first.does("place", "spread", "--yes")
+    assert "plan: start a bus server on m3" in spread
+    assert "starting the standby notifier on m2" in spread
     # An agent that has just moved takes a moment to become healthy.
     by_hand(lambda: "keep a quorum if any one machine fails" in first.doctor(), 60, "")
 
