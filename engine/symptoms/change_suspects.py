@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 
 from engine.changes.model import Change
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
+from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import (
     Anomaly,
     ChangeKind,
@@ -135,14 +136,20 @@ def _is_restorable_release(change: Change) -> bool:
 
 
 def deployed_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspicion]:
-    """Return the deployments of other services that got the same release at the same time."""
+    """Return the deployments of other services that got the same release at the same time.
+
+    The instances of one service may get it at any time, because a rolling deployment can be slow.
+    """
+    siblings = siblings_of(window.manifest, deployment.service)
     return [
         it
         for it in window.changes.suspicions.values()
         if it.service != deployment.service
         and deployment.version
         and it.version == deployment.version
-        and abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
+        and (
+            it.service in siblings or abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
+        )
     ]
 
 
