@@ -31,6 +31,7 @@ from engine.agents.detect.sources import cited_by, sources_of
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.reports import DiagnosisReporter
 from engine.agents.fixes import planning as guarded
+from engine.agents.fixes.instance_safety import plan_obstacle
 from engine.agents.past_attempts import (
     load_shedding_ms,
     recovered_before_action,
@@ -46,6 +47,7 @@ from engine.agents.timeouts import (
 )
 from engine.agents.verify.impact import ImpactMeter
 from engine.agents.verify.incident_endings import IncidentEndings
+from engine.agents.verify.steps import StepVerifier
 from engine.agents.verify.verification import has_failed
 from engine.agents.vote.assessment import has_valid_expiry
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
@@ -59,6 +61,7 @@ from engine.consensus.state_machine.attributes import reported_attribute
 from engine.consensus.state_machine.authority import role_of
 from engine.consensus.state_machine.closing import ACTION_IN_PROGRESS, has_outcome_to_verify
 from engine.consensus.state_machine.recovery_status import RECOVERY, RecoveryStatus
+from engine.consensus.state_machine.rollouts import pending_step
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Signer
 from engine.core.types import (
@@ -160,6 +163,7 @@ class AgentPlanner:
             stopwatch=self._stopwatch,
             once=self._once,
         )
+        self._steps = StepVerifier(council, window, self._stopwatch, self._once)
         self._said: set[tuple[str, ...]] = set()
         self._seen: dict[IncidentKey, tuple[Anomaly, ...]] = {}
         """For each open incident, the anomalies with which this process reported or confirmed it."""
@@ -235,12 +239,16 @@ class AgentPlanner:
         yield from self._identify_cause(incident, now)
         yield from self._report_expired(incident, now)
         yield from self._rate(incident, now)
+        if (pending := pending_step(self._council, incident)) is not None:
+            yield from self._steps.due(incident, pending, now)
+            return
         if self._council.worked_on(incident) is not None or self._is_fix_muted(incident):
             # The incident is waiting for an operator, so step timeouts are paused.
             self._stopwatch.begin_anew(incident, now)
             yield from self._judge_recovered(incident, now)
             return
         choice = self._proposals.choose(incident, now)
+        yield from self._proposals.report_obstacle(incident, choice)
         waits = (self._diagnoser.decision_of(incident).wait, choice.wait)
         if incident.status.is_automatic and any(it and it.pauses_timeouts for it in waits):
             self._stopwatch.begin_anew(incident, now)
@@ -411,6 +419,8 @@ class AgentPlanner:
             chosen.plan, self._council, now.unix_ms, incident
         ):
             return
+        if plan_obstacle(chosen.plan, self._council, self._window, now.unix_ms):
+            return  # The plan may have waited for its approval or its turn since the vote.
         if self._once("certified", incident.key, str(attempt.number)):
             digest = certificate_digest(body)
             signature = sign_body(body, self._signer)

@@ -9,10 +9,12 @@ from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.choice import FixChoice, choose_fix
+from engine.agents.fixes.instance_safety import OBSTACLE, obstacle_ids, plan_obstacle
 from engine.agents.fixes.manual_actions import missing_readings, safety_objection
 from engine.agents.fixes.plan_doubts import with_approval_reasons
 from engine.agents.fixes.plan_limits import is_futile
 from engine.agents.fixes.remedy import IncidentView
+from engine.agents.judgement import PlanJudgement
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.agents.vote.assessment import assess_plan, plan_ttl_ms, rests_on_relayed
 from engine.agents.vote.requested_plans import assess_request
@@ -30,6 +32,7 @@ from engine.core.types import (
     AgentRole,
     AssessmentExplained,
     AssessmentVerdict,
+    AttributeReported,
     IncidentStep,
     Operation,
     PlanAssessed,
@@ -115,6 +118,16 @@ class ProposalHandler:
             return FixChoice()
         return choose_fix(self._view(incident, now), self._stopwatch, now)
 
+    def report_obstacle(
+        self, incident: IncidentLifecycleState, choice: FixChoice
+    ) -> Iterator[Operation]:
+        """Yield why this agent withholds its plan, so that the escalation can give the reason."""
+        if choice.withheld is None or not self._machine.law.catalogue.allows(AttributeReported):
+            return
+        value = (str(incident.attempt.number), *obstacle_ids(choice.withheld, self._machine))
+        if self._once(OBSTACLE, incident.key, *value):
+            yield AttributeReported(incident.key, OBSTACLE, value)
+
     def guarded_plan(self, incident: IncidentLifecycleState, now: Now) -> RemediationPlan | None:
         """Return a plan of guarded actions that the readings justify, or None."""
         return guarded.plan(self._view(incident, now))
@@ -191,7 +204,10 @@ class ProposalHandler:
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
         view, request = self._view(incident, now), self._machine.current_request(incident)
-        if request is not None:
+        if reason := plan_obstacle(proposal.plan, self._machine, self._window, now.unix_ms):
+            judgement = PlanJudgement(AssessmentVerdict.REJECT, 0)
+            reason = reason if request is not None or self._machine.keeps("follow_ups") else ""
+        elif request is not None:
             judgement, reason = assess_request(self.role, request, view)
         else:
             judgement = assess_plan(
@@ -252,11 +268,14 @@ class ProposalHandler:
         self, plan: RemediationPlan, incident: IncidentLifecycleState, now: Now
     ) -> bool:
         """Check whether a plan's target has changed, or a better fix has been found since."""
+        is_waiting = incident.status is IncidentStatus.AWAITING_APPROVAL
+        if is_waiting and plan_obstacle(plan, self._machine, self._window, now.unix_ms):
+            return True
         if self._machine.current_request(incident) is not None:
             # During the vote, a rejection says the same and gives the reason.
             window, now_ms = self._window, now.unix_ms
             return (
-                incident.status is IncidentStatus.AWAITING_APPROVAL
+                is_waiting
                 and not any(missing_readings(it.service, window, now_ms) for it in plan.actions)
                 and bool(safety_objection(plan, window, now_ms))
             )

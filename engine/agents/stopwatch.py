@@ -77,6 +77,10 @@ class Stopwatch:
         """Return when the suspected service was first seen starting, recording ``now`` on the first call."""
         return self._since.setdefault((incident.key, 0, _AWAITING_STARTUP), now)
 
+    def reached(self, incident: IncidentLifecycleState, stage: str, now: Now) -> Now:
+        """Return when the current attempt reached ``stage``, recording ``now`` on the first call."""
+        return self._since.setdefault((incident.key, incident.attempt.number, stage), now)
+
     def hold_up(self, incident: IncidentLifecycleState, now: Now) -> None:
         """Record that the incident's current plans are delayed, for example by a freeze."""
         self._since.setdefault((incident.key, incident.attempt.number, _HELD_UP), now)

@@ -435,7 +435,8 @@ class Agent:
                 elif incident.status is not IncidentStatus.CERTIFIED:
                     continue
                 proof = self._council.signed_approvals.get(certificate.body.approval, msgspec.UNSET)
-                request = ActionRequest(certificate, orders, proof)
+                cleared = tuple(self._council.clearances.get(incident.key, {}).values())
+                request = ActionRequest(certificate, orders, proof, cleared or msgspec.UNSET)
                 await self._bus.publish(f"certificate.{self._id}", encode(request))
             try:
                 async with asyncio.timeout(until_next_tick_s(REMIND_EVERY_S)):

@@ -72,6 +72,7 @@ class CommandOutcomeTracker:
             results=newest_results(
                 (it for it in council.memory if it.incident not in council.probation),
                 REQUIRED_SUCCESSES,
+                council.law,
             ),
             catalogue=encode(council.law.catalogue),
             founding=b"" if ordered is not None else encode(council.founding.fleet),

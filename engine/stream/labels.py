@@ -40,6 +40,7 @@ _EVENT_LABELS = {
     "cause-identified": "evidence",
     "cause-confirmed": "cause found",
     "assessed": "voted",
+    "step-cleared": "cleared",
     "step-started": "running",
     "altered": "service-event",
     "change-declared": "change",

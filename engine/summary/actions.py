@@ -132,13 +132,11 @@ def completed_actions(attempt: Attempt) -> tuple[Repair, ...]:
 
 
 def failed_actions(attempt: Attempt) -> tuple[Repair, ...]:
-    """Return the first action of a fix attempt that failed or has an unknown outcome.
-
-    The result is empty if the attempt was not executed, or if any of its actions completed.
-    """
-    if attempt.certificate is None or not attempt.outcomes or completed_actions(attempt):
+    """Return the first action of a fix attempt that failed or has an unknown outcome, if any."""
+    failed = [step for step, it in attempt.outcomes.items() if it is not OutcomeKind.DONE]
+    if attempt.certificate is None or not failed:
         return ()
-    return attempt.certificate.plan.actions[:1]
+    return (attempt.certificate.plan.actions[min(failed)],)
 
 
 def refused_undos(attempt: Attempt) -> tuple[Repair, ...]:

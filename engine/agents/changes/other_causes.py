@@ -3,9 +3,11 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
+from engine.agents.changes.siblings import fails_alike, serves_well, unchanged_siblings
 from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
+from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
 from engine.diagnosis.timing import LEAD_MS
 from engine.symptoms.call_graph import with_dependencies
@@ -56,7 +58,15 @@ def survey(
 ) -> Surroundings:
     """Return what speaks for and against a deployment, apart from the service's own requests."""
     service = ServiceName(readings.service)
-    needed = _dependencies(window, service)
+    controls = unchanged_siblings(window, readings, now_ms)
+    working = _working_dependencies(window, service, controls, now_ms)
+    needed = _dependencies(window, service) - working
+    neighbours = _neighbours(window, service, needed) - working
+    # A sibling that is down may have the same change, and explains no HTTP 500 of this instance.
+    has_errors = _recent_failures(window, service, now_ms)[1] > 0
+    neighbours -= {
+        it for it in siblings_of(window.manifest, service) if has_errors or it not in controls
+    }
     is_settings = not SETTINGS_KINDS.isdisjoint(kinds)
     findings = [
         it
@@ -95,9 +105,8 @@ def survey(
         or bool(
             (logged - _ANY_CHANGE_CAUSES) - explained or below - explained - {"workers-used-up"}
         )
-        or any(
-            _is_down(window, it, readings, now_ms) for it in _neighbours(window, service, needed)
-        )
+        or any(_is_down(window, it, readings, now_ms) for it in neighbours)
+        or any(fails_alike(window, it, service, now_ms) for it in controls)
         or any(
             window.bad_answers(it, readings.started_ms, now_ms)[1:]
             and not _is_starting(window, it, now_ms)
@@ -131,6 +140,16 @@ def _dependencies(window: SlidingWindow, service: ServiceName) -> set[ServiceNam
     if found == {service} and spec is not None and spec.kind == "http":
         found |= {it.name for it in manifest.service if it.kind != "http"}
     return {it.name for it in manifest.service if it.name in found and not it.job} - {service}
+
+
+def _working_dependencies(
+    window: SlidingWindow, service: ServiceName, controls: Collection[ServiceName], now_ms: int
+) -> set[ServiceName]:
+    """Return the services that work for a healthy sibling, so that they excuse no failure of ``service``."""
+    manifest = window.manifest
+    healthy = [it for it in controls if serves_well(window, it, now_ms)]
+    used = {it.callee for it in manifest.call if it.caller in healthy and it.known_by != "guess"}
+    return {it.name for it in manifest.service if it.name in used} - {service}
 
 
 def _neighbours(

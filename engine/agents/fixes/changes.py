@@ -6,6 +6,7 @@ from typing import TypeGuard
 from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.fixes.instance_safety import is_healthy
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
@@ -13,8 +14,11 @@ from engine.changes.undo_risks import DATA_STORE_VERSION, PATH_PERMISSIONS, merg
 from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.instances import siblings_of
+from engine.consensus.cluster.plan_nodes import node_of
 from engine.consensus.state_machine.service_changes import find_change
 from engine.core.types import (
+    MAX_ITEMS,
     AssessmentVerdict,
     ChangeInitiator,
     ChangeKind,
@@ -24,6 +28,7 @@ from engine.core.types import (
     FaultKind,
     GuardedAction,
     Hypothesis,
+    MuteKind,
     Policy,
     RemediationPlan,
     Repair,
@@ -34,6 +39,7 @@ from engine.core.types import (
 from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import deployed_together, judged_release
+from engine.symptoms.change_suspects import suspected as suspected_deployments
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_LEAD_MS = 900_000
@@ -67,7 +73,13 @@ class RevertRemedy(Remedy):
         others = _companions(blamed, view) if blamed else []
         mode = _mode((action,), view)
         others = [it for it in others if _mode((action, it), view) is mode]
-        return (action, *others)[: view.machine.law.catalogue.most_actions]
+        steps, machine = [action], view.machine
+        # The failing instances come first, so that a healthy one is interrupted last.
+        for it in sorted(others, key=lambda it: is_healthy(view.window, it.service, view.now_ms)):
+            nodes = [node_of(each, machine.manifest) for each in steps]
+            if nodes.count(node_of(it, machine.manifest)) < machine.law.catalogue.most_actions:
+                steps.append(it)
+        return tuple(steps[:MAX_ITEMS])
 
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that names the blamed changes."""
@@ -92,9 +104,11 @@ class RevertRemedy(Remedy):
         blamed = _suspect(view)
         if blamed is not None and _is_justified(blamed, view):
             own = _revert(blamed, view)
+            # Agents may differ on which instance of a service they blame first.
+            instances = (blamed.service, *siblings_of(view.machine.manifest, blamed.service))
             if (
                 own is not None
-                and own.service == hypothesis.service
+                and hypothesis.service in instances
                 and action in (own, *_companions(blamed, view))
             ):
                 return AssessmentVerdict.ACCEPT
@@ -110,7 +124,7 @@ class RevertRemedy(Remedy):
         if not isinstance(action, RevertChange) or state is None:
             return False
         own = window.changes.suspicions.get(action.change)
-        is_healthy = (
+        has_passed = (
             own is not None
             and not own.is_requested
             and own.judgement.verdict is ChangeVerdict.HEALTHY
@@ -121,7 +135,7 @@ class RevertRemedy(Remedy):
         return window.changes.is_current(action.service, now_ms) and (
             state.current != action.expected
             or not set(state.risks_of(action.restored)).issubset(action.risks)
-            or (is_healthy and not is_shared)
+            or (has_passed and not is_shared)
         )
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
@@ -227,16 +241,31 @@ def _rests_on_one_client(deployment: Suspicion, view: IncidentView) -> bool:
 
 
 def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
-    """Return the reverts of the other long-running services that changed between the same releases."""
-    changes, manifest = view.window.changes.by_id, view.machine.manifest
-    found = []
-    for it in sorted(deployed_together(view.window, blamed), key=lambda it: it.service):
-        spec, old = manifest.spec(it.service), changes[it.changes[0]].old_version
-        if spec is None or spec.job or old != changes[blamed.changes[0]].old_version:
+    """Return the reverts of the other long-running services that changed between the same releases.
+
+    Another instance of the service is also included if its own deployment is blamed.
+    """
+    window, machine = view.window, view.machine
+    changes, manifest = window.changes.by_id, machine.manifest
+    siblings = siblings_of(manifest, blamed.service)
+    alike = [
+        it
+        for it in deployed_together(window, blamed)
+        if it.service in siblings
+        or changes[it.changes[0]].old_version == changes[blamed.changes[0]].old_version
+    ]
+    failing = [it for it in suspected_deployments(window, siblings) if _is_justified(it, view)]
+    found: dict[ServiceName, RevertChange] = {}
+    for it in sorted((*failing, *alike), key=lambda it: it.service):
+        spec = manifest.spec(it.service)
+        is_held = (
+            it.service in machine.planned or MuteKind.SERVICE.target(it.service) in machine.mutes
+        )
+        if spec is None or spec.job or is_held or it.service in found:
             continue
         if (action := _revert(it, view)) is not None:
-            found.append(action)
-    return found
+            found[it.service] = action
+    return list(found.values())
 
 
 def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from engine.agents.fixes import planning
 from engine.agents.fixes.escalation import needs_escalation
+from engine.agents.fixes.instance_safety import plan_obstacle
 from engine.agents.fixes.plan_limits import is_futile, is_restart_premature
 from engine.agents.fixes.processes import PROCESS_REMEDIES, actionable
 from engine.agents.fixes.registry import LAST_REMEDIES
@@ -44,10 +45,19 @@ class FixChoice(NamedTuple):
     wait: Wait | None = None
     needs_operator: bool = False
     """Whether only a person can fix the cause, so that the incident is escalated at once."""
+    withheld: RemediationPlan | None = None
+    """The plan that would be proposed if it could run and were safe."""
 
 
 def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     """Return the plan for the leading cause, or why there is none."""
+    choice = _best_choice(view, stopwatch, now)
+    if choice.plan and plan_obstacle(choice.plan, view.machine, view.window, view.now_ms):
+        return FixChoice(needs_operator=True, withheld=choice.plan)
+    return choice
+
+
+def _best_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     choice = _first_choice(view, stopwatch, now)
     if choice.plan or choice.wait:
         return choice

@@ -4,6 +4,8 @@
 to one of several open incidents.
 """
 
+from collections.abc import Collection
+
 from engine.agents.past_attempts import (
     did_not_hold,
     is_shedding_load,
@@ -65,9 +67,25 @@ def is_over(
     if not causes and not recovery.are_healthy(window, excused, since_ms, now_ms):
         return False
     felt = _affected_user_links(incident, council.manifest)
+    apart |= _silent_callers(about, window, now_ms)
     return recovery.has_recovered(
         window, council.manifest, since_ms, now_ms, about, apart, felt, ignored
     )
+
+
+def _silent_callers(
+    services: Collection[ServiceName], window: SlidingWindow, now_ms: int
+) -> set[ServiceName]:
+    """Return the callers on other hosts that have stopped reporting. They cannot show a recovery."""
+    manifest = window.manifest
+    nodes = {it.place for it in manifest.service if it.name in services}
+    callers = {it for name in services for it in manifest.callers_of(name)}
+    return {
+        it.name
+        for it in manifest.service
+        if it.name in callers and it.place not in nodes and not window.knows_status(it.name, now_ms)
+        if window.status_age_ms(now_ms, it.name) is not None
+    }
 
 
 def _opened_by(incident: IncidentLifecycleState) -> set[ServiceName]:

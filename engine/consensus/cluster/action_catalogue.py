@@ -5,6 +5,8 @@ from its actions and the manifest, not chosen by the proposer. ``plan_rejection_
 states other values.
 """
 
+from collections import Counter
+
 from msgspec.structs import replace
 
 from engine.changes.undo_risks import DATA_STORE_VERSION
@@ -14,6 +16,7 @@ from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catal
 from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import generic_rejection_reason, is_exhausted_restart
+from engine.consensus.cluster.plan_nodes import is_rolling, node_of
 from engine.core.types import (
     MAX_ITEMS,
     Digest,
@@ -196,8 +199,11 @@ def plan_rejection_reason(
 
     Every agent and the actuator run these same checks.
     """
-    if not 1 <= len(proposed.actions) <= catalogue.most_actions:
-        return f"has {len(proposed.actions)} actions, but must have 1 to {catalogue.most_actions}"
+    count = len(proposed.actions)
+    if count <= MAX_ITEMS and is_rolling(proposed, manifest, catalogue):
+        count = max(Counter(node_of(it, manifest) for it in proposed.actions).values())
+    if not 1 <= count <= catalogue.most_actions:
+        return f"has {count} actions, but must have 1 to {catalogue.most_actions}"
     for action in proposed.actions:
         if reason := _action_rejection_reason(action, manifest, catalogue):
             return reason

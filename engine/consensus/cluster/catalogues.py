@@ -50,7 +50,7 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     """
     rules: tuple[ActionRule, ...]
     most_actions: int = 4
-    """Maximum number of actions in one plan."""
+    """Maximum number of actions in one plan. From format 5.3 on, it applies to each node."""
     revision: int = 0
     """The revision of the format. Each one adds types or changes how the state machine applies them.
 

@@ -7,13 +7,23 @@ from msgspec.structs import replace
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.instances import label_of
+from engine.consensus.cluster.plan_nodes import executing_service
 from engine.consensus.state_machine.closing import (
     close_if_nothing_changed,
     escalate_incident,
     next_attempt,
+    return_to_operators,
 )
 from engine.consensus.state_machine.incident_opening import declare_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.rollouts import (
+    busy_sibling,
+    describe_hosts,
+    is_rollout,
+    needless_undo_steps,
+    pending_step,
+)
 from engine.consensus.state_machine.service_changes import (
     mark_reapplied,
     mark_reverted,
@@ -30,13 +40,14 @@ from engine.consensus.state_machine.state import (
 from engine.core.types import (
     SEVERITIES,
     Certificate,
-    Digest,
+    IncidentStep,
     IncidentWorsened,
     OutcomeKind,
     RedeployRelease,
     Repair,
     RevertChange,
     RollBack,
+    StepCleared,
     StepExecuted,
     StepFailureExplained,
     StepStarted,
@@ -50,10 +61,12 @@ _UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, Inciden
 
 def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> None:
     """Record the actuator's explanation of why a step of a plan, or of its undo, failed."""
-    _, attempt, certificate = _find_by_certificate(docket, operation.certificate)
+    incident, attempt, certificate = _find_step(docket, operation, undo=operation.undo)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
         raise OperationIgnored("no such step in the plan")
+    if is_rollout(docket, attempt) and not _is_pending(docket, incident, operation):
+        raise OperationIgnored("the plan does not wait for this step")
     if attempt.why_not == operation.why:
         raise OperationIgnored("the actuator has already reported this")
     attempt.why_not = operation.why
@@ -61,7 +74,7 @@ def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> 
 
 def apply_step_start(state: MachineState, operation: StepStarted) -> None:
     """Record that a slow step is running, so that the agents wait for it past the plan's expiry."""
-    incident, attempt, certificate = _find_by_certificate(state, operation.certificate)
+    incident, attempt, certificate = _find_step(state, operation, undo=operation.undo)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
         raise OperationIgnored("no such step in the plan")
@@ -73,6 +86,72 @@ def apply_step_start(state: MachineState, operation: StepStarted) -> None:
     execution.started.add(started)
     attempt.why_not = ""  # Whatever blocked the step has ended.
     state.executions[incident.key] = execution
+
+
+def apply_clearance(state: MachineState, operation: StepCleared) -> None:
+    """Keep an agent's signed statement that the pending step may begin. The actuator needs it as proof."""
+    incident = state.incident(operation.incident)
+    if not _is_pending(state, incident, operation):
+        raise OperationIgnored("the plan does not wait for this step")
+    state.clearances.setdefault(incident.key, {})[state.author] = state.signed
+
+
+def _is_pending(
+    state: MachineState,
+    incident: IncidentLifecycleState,
+    operation: StepCleared | StepFailureExplained,
+) -> bool:
+    pending, body = pending_step(state, incident), incident.acting_attempt.body
+    return (
+        pending is not None
+        and body is not None
+        and (pending.step, pending.undo) == (operation.step, operation.undo)
+        and certificate_digest(body) == operation.certificate
+    )
+
+
+def stop_late_rollout(state: MachineState, incident: IncidentLifecycleState) -> bool:
+    """Stop a rolling plan whose pending step has timed out. Return False for any other plan."""
+    if (pending := pending_step(state, incident)) is None:
+        return False
+    attempt, why = incident.acting_attempt, "its node reported no result"
+    if attempt.why_not:
+        why = attempt.why_not
+    elif not pending.is_cleared:
+        unsafe = "unreachable, in maintenance or the last healthy instance"
+        why = f"not attempted, because it is {unsafe}"
+        if state.frozen:
+            why = "not attempted, because automation is frozen"
+        elif pending.previous is not None:
+            before = label_of(state.manifest, pending.previous.service)
+            why = f"not attempted, because the agents could not confirm that {before} is healthy and that this instance can be changed"
+    _stop_rollout(state, incident, pending.step, why, undo=pending.undo)
+    return True
+
+
+def _stop_rollout(
+    state: MachineState, incident: IncidentLifecycleState, step: int, why: str, *, undo: bool
+) -> None:
+    attempt = incident.acting_attempt
+    attempt.why_not = describe_hosts(state, attempt, step, why, undo=undo)
+    state.clearances.pop(incident.key, None)
+    return_to_operators(state, incident, attempt.why_not)
+
+
+def _advance_rollout(
+    state: MachineState, incident: IncidentLifecycleState, step: int, *, undo: bool
+) -> bool:
+    """Stop a rolling plan after a failed step, or else wait for the next. Return whether it stopped."""
+    attempt = incident.acting_attempt
+    outcome = (attempt.undo_outcomes if undo else attempt.outcomes)[step]
+    if outcome is not OutcomeKind.DONE:
+        why = _describe_outcome("the undo" if undo else "the action", outcome, attempt)
+        _stop_rollout(state, incident, step, why, undo=undo)
+        return True
+    attempt.why_not = ""
+    state.clearances.pop(incident.key, None)
+    incident.attempt.elapsed.pop(IncidentStep.UNDO if undo else IncidentStep.ACT, None)
+    return False
 
 
 def has_slow_step(state: MachineState, incident: IncidentLifecycleState) -> bool:
@@ -89,7 +168,7 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
 
     A failure ends the repair attempt. Once every action has succeeded, the incident waits for recovery.
     """
-    incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
+    incident, attempt, certificate = _find_step(docket, operation, undo=False)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
         raise OperationIgnored("this step was already reported")
@@ -104,6 +183,13 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
     if isinstance(action, RollBack) and operation.outcome is OutcomeKind.DONE:
         mark_rolled_back(docket, action, incident.key)
     if attempt is not incident.attempt or incident.status is not IncidentStatus.CERTIFIED:
+        if is_rollout(docket, attempt) and not attempt.undo_from:
+            why = f"its node has reported the action as {operation.outcome} since"
+            attempt.why_not = describe_hosts(docket, attempt, operation.step, why, undo=False)
+        return
+    if is_rollout(docket, attempt) and _advance_rollout(
+        docket, incident, operation.step, undo=False
+    ):
         return
     if operation.outcome is not OutcomeKind.DONE:
         next_attempt(docket, incident, _describe_outcome("the action", operation.outcome, attempt))
@@ -119,7 +205,7 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
 
 def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None:
     """Record the result of one step of an undo."""
-    incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
+    incident, attempt, certificate = _find_step(docket, operation, undo=True)
     steps = len(certificate.plan.undo)
     if operation.step in attempt.undo_outcomes:
         raise OperationIgnored("this step was already reported")
@@ -130,6 +216,10 @@ def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None
     if isinstance(action, RevertChange | RedeployRelease) and operation.outcome is OutcomeKind.DONE:
         mark_reapplied(docket, action, certificate.body.incident)
     if attempt is not incident.acting_attempt or incident.status is not IncidentStatus.UNDOING:
+        return
+    if is_rollout(docket, attempt) and _advance_rollout(
+        docket, incident, operation.step, undo=True
+    ):
         return
     if operation.outcome is not OutcomeKind.DONE:
         escalate_incident(
@@ -202,6 +292,8 @@ def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
         raise OperationIgnored("this plan cannot be undone")
     if docket.has_revision(4) and not actions_to_undo(docket, incident):
         raise OperationIgnored("no action has run that can be undone")
+    if busy := busy_sibling(docket, incident, certificate.plan):
+        raise OperationIgnored(f"a fix is running on {busy}, another instance of the service")
     if incident.status.is_closed:
         incident = _declare_undo(docket, incident, attempt)
         attempt = incident.attempt
@@ -228,6 +320,11 @@ def _fire_undo(
     if attempt.certificate is None or not attempt.certificate.plan.undo:
         next_attempt(docket, incident, why_not)
         return
+    if is_rollout(docket, attempt):
+        # A node that never ran its step cannot report on the undo of that step.
+        attempt.undo_outcomes |= dict.fromkeys(needless_undo_steps(attempt), OutcomeKind.DONE)
+        attempt.why_not = ""
+        docket.clearances.pop(incident.key, None)
     attempt.undo_from = incident.status
     incident.move(IncidentStatus.UNDOING)
     docket.tell("undoing", incident.key)
@@ -238,18 +335,25 @@ def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
     return f"{what} {result}{f': {attempt.why_not}' if attempt.why_not else ''}"
 
 
-def _find_by_certificate(
-    docket: MachineState, name: Digest
+def _find_step(
+    docket: MachineState,
+    report: StepStarted | StepExecuted | UndoStepExecuted | StepFailureExplained,
+    *,
+    undo: bool,
 ) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
-    """Return the incident, repair attempt and quorum certificate that the given certificate hash refers to."""
+    """Return the incident, repair attempt and quorum certificate that a report on a step refers to."""
     # Open incidents come first, because the incident of an undo has a copy of an older certificate.
     for incident in sorted(docket.incidents.values(), key=lambda it: it.status.is_closed):
         for attempt in incident.attempts:
             complete = attempt.certificate
-            if complete is None or certificate_digest(complete.body) != name:
+            if complete is None or certificate_digest(complete.body) != report.certificate:
                 continue
+            actions = complete.plan.actions
+            if is_rollout(docket, attempt):
+                steps = complete.plan.undo if undo else actions
+                actions = tuple(it for at, it in enumerate(steps) if at == report.step)
             if docket.author != ACTUATOR and not all(
-                is_executor_of(docket, action.service) for action in complete.plan.actions
+                is_executor_of(docket, executing_service(action)) for action in actions
             ):
                 raise OperationIgnored(
                     "the plan acts on a service that is not on this executor's node"

@@ -189,6 +189,7 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
     incident.closed_at = docket.sequence_number
     docket.closed += 1
     docket.warnings.pop(incident.key, None)
+    docket.clearances.pop(incident.key, None)
     case = docket.cases.get(incident.key, IncidentExtension())
     eased = {attempt for attempt, who in case.eased.items() if docket.says_enough(who)}
     effects = None

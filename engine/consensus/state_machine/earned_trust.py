@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.action_guards import is_worker_restart, trust_suffix
 from engine.consensus.cluster.effective_policy import EffectivePolicy
+from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, siblings_of
 from engine.consensus.state_machine.state import ActionTrackRecord, record_key
-from engine.core.types import GuardedAction, Policy, RemediationPlan, RunCommand
+from engine.core.types import GuardedAction, Policy, RemediationPlan, Repair, RunCommand
 
 
 def must_earn_trust(plan: RemediationPlan, policy: EffectivePolicy) -> bool:
@@ -30,10 +31,19 @@ def has_earned_trust(
     records: Mapping[str, ActionTrackRecord],
     policy: EffectivePolicy | None = None,
 ) -> bool:
-    """Check whether each action in ``plan`` has fixed its target service before."""
+    """Check whether each action in ``plan`` has fixed its target, or a sibling of it, before."""
     has_suffix = policy is None or policy.catalogue.allows(RunCommand)
-    found = (
-        records.get(record_key(it.service, tag_of(it) + has_suffix * trust_suffix(it, plan)))
-        for it in plan.actions
-    )
-    return all(it is not None and it.helped for it in found)
+
+    def has_helped(action: Repair) -> bool:
+        name = tag_of(action) + has_suffix * trust_suffix(action, plan)
+        found = (records.get(record_key(it, name)) for it in sharing_trust(action.service, policy))
+        return any(it is not None and it.helped for it in found)
+
+    return all(map(has_helped, plan.actions))
+
+
+def sharing_trust(service: str, policy: EffectivePolicy | None) -> tuple[str, ...]:
+    """Return ``service`` and, from format 5.3 on, its other instances."""
+    if policy is None or policy.catalogue.version < SEVERAL_HOSTS_SINCE:
+        return (service,)
+    return (service, *siblings_of(policy.fleet, service))

@@ -8,6 +8,8 @@ from collections.abc import Collection, Iterable, Mapping
 
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.action_guards import trust_suffix
+from engine.consensus.cluster.effective_policy import EffectivePolicy
+from engine.consensus.state_machine.earned_trust import sharing_trust
 from engine.consensus.state_machine.state import (
     ActionTrackRecord,
     IncidentLifecycleState,
@@ -104,16 +106,21 @@ def _repairs_of(
     return found
 
 
-def newest_results(memory: Iterable[IncidentSignature], most: int) -> dict[str, tuple[bool, ...]]:
+def newest_results(
+    memory: Iterable[IncidentSignature], most: int, policy: EffectivePolicy | None = None
+) -> dict[str, tuple[bool, ...]]:
     """Return, by service and action, whether each of the latest executions helped, oldest first.
 
-    The number of executions is limited to the given maximum.
+    The number of executions is limited to the given maximum. With ``policy``, the instances of a
+    service share their results, and a fix that ran on several of them counts once.
     """
     found: dict[str, tuple[bool, ...]] = {}
     for it in memory:
+        counted: dict[tuple[str, bool], str] = {}
         for service, repair, helped in it.repairs:
-            key = record_key(service, repair)
-            found[key] = (*found.get(key, ()), helped)[-most:]
+            for key in (record_key(name, repair) for name in sharing_trust(service, policy)):
+                if counted.setdefault((key, helped), service) == service:
+                    found[key] = (*found.get(key, ()), helped)[-most:]
     return found
 
 

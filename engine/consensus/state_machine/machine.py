@@ -117,6 +117,7 @@ from engine.core.types import (
     SeveritySet,
     SloProbeReported,
     StateDigestReported,
+    StepCleared,
     StepExecuted,
     StepFailureExplained,
     StepStarted,
@@ -212,6 +213,7 @@ class IncidentStateMachine(MachineState):
                 agent_quarantine.quarantine_agent(self, AgentId(submission.author), str(ignored))
             return self.told()
         plan_requests.start_waiting_requests(self)
+        vote_and_approval.decide_waiting_plans(self)
         consequences = self.told()
         if isinstance(operation, IncidentDeclared | PlanRequested | UndoRequested):
             key = consequences[0].incident  # The author cannot know the key of a new incident.
@@ -256,6 +258,8 @@ class IncidentStateMachine(MachineState):
                 vote_and_approval.apply_assessment(self, operation)
             case CertificateSigned():
                 vote_and_approval.apply_certificate_signature(self, operation)
+            case StepCleared():
+                action_results.apply_clearance(self, operation)
             case StepStarted():
                 action_results.apply_step_start(self, operation)
             case StepExecuted():

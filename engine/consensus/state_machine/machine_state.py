@@ -75,6 +75,7 @@ LATER_FIELDS = {
     "mutes": (5, 1),
     "mute_suggestions": (5, 1),
     "connected_ms": (5, 1),
+    "clearances": (5, 3),
 }
 """The format and revision from which each later field is in digests and snapshots. Only append."""
 
@@ -169,6 +170,8 @@ class MachineState:
         """Each agent's suggestions, oldest first."""
         self.connected_ms = 0
         """The time of the newest ``connect`` whose known problems are all recorded."""
+        self.clearances: dict[IncidentKey, dict[AuthorId, bytes]] = {}
+        """The agents' signed ``StepCleared`` submissions for the pending step of each incident."""
         self.author = AuthorId("")
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""

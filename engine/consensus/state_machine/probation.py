@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from engine.consensus.state_machine.earned_trust import sharing_trust
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import (
     ActionTrackRecord,
@@ -58,6 +59,8 @@ def _settle(state: MachineState, key: IncidentKey, *, has_lasted: bool) -> None:
         record = state.records.setdefault(record_key(service, repair), ActionTrackRecord())
         record.helped = record.helped + 1 if has_lasted else 0
         record.failed += not has_lasted
+        for name in () if has_lasted else sharing_trust(service, state.law):
+            state.records.get(record_key(name, repair), record).helped = 0
     if not has_lasted:
         repairs = tuple((service, repair, False) for service, repair, _ in signature.repairs)
         failed = replace(signature, repairs=repairs)

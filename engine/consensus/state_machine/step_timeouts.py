@@ -1,5 +1,6 @@
 """Step timeouts without a clock: a step times out when f+1 agents report that its time has elapsed."""
 
+from engine.consensus.state_machine.action_results import stop_late_rollout
 from engine.consensus.state_machine.closing import (
     close,
     escalate_incident,
@@ -7,6 +8,7 @@ from engine.consensus.state_machine.closing import (
     return_to_operators,
 )
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.rollouts import pending_step
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
 from engine.core.types import IncidentStep, StepTimedOut
@@ -38,7 +40,7 @@ def apply_timeout_report(docket: MachineState, operation: StepTimedOut) -> None:
         raise OperationIgnored("this agent has already reported this")
     if incident.status not in AWAITED_IN[operation.step]:
         raise OperationIgnored(f"the incident is {incident.status}, so this step cannot time out")
-    if docket.worked_on(incident) is not None:
+    if docket.worked_on(incident) is not None and pending_step(docket, incident) is None:
         raise OperationIgnored("steps do not time out during a maintenance window")
     attempt.elapsed[operation.step] = now = voices | {docket.author}
     if docket.says_enough(now) and not docket.says_enough(voices):
@@ -49,6 +51,8 @@ def apply_timeout_report(docket: MachineState, operation: StepTimedOut) -> None:
 def _on_step_timeout(
     docket: MachineState, incident: IncidentLifecycleState, step: IncidentStep
 ) -> None:
+    if stop_late_rollout(docket, incident):
+        return
     match step:
         case IncidentStep.CORROBORATE:
             close(docket, incident, IncidentStatus.UNFOUNDED)

@@ -6,6 +6,7 @@ from engine.consensus.cluster.certificate import (
     plan_digest,
     undo_digest,
 )
+from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, siblings_of
 from engine.consensus.state_machine import voting
 from engine.consensus.state_machine.closing import mark_observe_only, next_attempt
 from engine.consensus.state_machine.machine_state import (
@@ -14,6 +15,7 @@ from engine.consensus.state_machine.machine_state import (
     OperationIgnored,
 )
 from engine.consensus.state_machine.planning import action_digest
+from engine.consensus.state_machine.rollouts import busy_sibling
 from engine.consensus.state_machine.state import (
     FollowUp,
     IncidentLifecycleState,
@@ -106,7 +108,18 @@ def _choose(
                 incident.move(IncidentStatus.AWAITING_APPROVAL)
                 docket.tell("awaiting approval", incident.key)
         case Policy.ASK | Policy.AUTO:
-            _decide(docket, incident, best)
+            if not busy_sibling(docket, incident, best.plan):
+                _decide(docket, incident, best)
+
+
+def decide_waiting_plans(state: MachineState) -> None:
+    """Decide on the plans that have waited while another instance of their service was being fixed."""
+    if state.law.catalogue.version < SEVERAL_HOSTS_SINCE:
+        return
+    for incident in state.open_incidents:
+        live = incident.attempt.live if incident.status in AWAITING_DECISION else None
+        if live and any(siblings_of(state.manifest, it.service) for it in live.plan.actions):
+            try_to_decide(state, incident)
 
 
 def _decide(
@@ -217,6 +230,7 @@ def _complete(
 ) -> None:
     attempt = incident.attempt
     attempt.certificate = Certificate(body, proposal.plan, dict(attempt.signatures))
+    docket.clearances.pop(incident.key, None)
     for action in proposal.plan.actions:
         digest = action_digest(action)
         incident.tried[digest] = incident.tried.get(digest, 0) + 1

@@ -127,6 +127,21 @@ class StepStarted(Grown, frozen=True, tag="step-started"):
     undo: bool = False
 
 
+class StepCleared(Grown, frozen=True, tag="step-cleared"):
+    """An agent's statement that a step of a plan that runs host by host may begin now.
+
+    The agent has verified the previous step. The actuator needs f + 1 such statements.
+    """
+
+    SINCE = 5
+    REVISION = 3
+    incident: IncidentKey
+    certificate: Digest
+    step: int
+    undo: bool
+    not_after_ms: int
+
+
 class UndoStepExecuted(Value, frozen=True, tag="undone"):
     """The actuator's report of the outcome of one step in undoing a remediation plan."""
 

@@ -35,6 +35,7 @@ from engine.core.types.findings import (
     ServiceDiscovered,
     SloProbeReported,
     StateDigestReported,
+    StepCleared,
     StepExecuted,
     StepFailureExplained,
     StepStarted,
@@ -148,6 +149,7 @@ Operation = (
     | RevertRequested
     | AttemptApproved
     | StepStarted
+    | StepCleared
     | IncidentDeclared
     | SeverityAssessed
     | SeveritySet

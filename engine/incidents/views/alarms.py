@@ -24,7 +24,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
 from engine.diagnosis.citations import cited_finding
-from engine.incidents.views.blockers import blocking_reason, not_done_because
+from engine.incidents.views.blockers import blocking_reason, instance_reason, not_done_because
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix, proposal_to_show
 from engine.incidents.views.failed_restarts import failed_restart_advice
 from engine.incidents.views.first_step import NOT_FOUND, NOTHING_LEFT, with_first_step
@@ -118,6 +118,9 @@ def escalation_alarms(
             incident=incident.key,
             attempts=_planned(incident),
         )
+        if reason := instance_reason(incident, council):
+            alarms.append(msgspec.structs.replace(alarm, why=reason))
+            continue
         if (advice := manual_advice(incident, council)) is not None:
             alarms.append(msgspec.structs.replace(alarm, why=advice[0], remedy=advice[1]))
             continue

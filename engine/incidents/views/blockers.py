@@ -3,9 +3,11 @@
 A user who is waiting for a plan needs to see both its progress and what is holding it up.
 """
 
+from engine.agents.fixes.instance_safety import agreed_obstacle
 from engine.agents.past_attempts import rejected_actions
 from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.rollouts import busy_sibling, is_rollout
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
@@ -25,6 +27,8 @@ _TIMEOUT_REASONS = {
 def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
     """Return why the swarm is not making progress on ``incident``, or "" if nothing blocks it."""
     if not incident.status.is_automatic:
+        if reason := instance_reason(incident, council):
+            return reason
         request = council.current_request(incident)
         if request is not None and incident.status is IncidentStatus.HANDED_OVER:
             progress = request_progress(request, council)
@@ -47,11 +51,23 @@ def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMach
         )
     if council.frozen:
         return f"all automation is frozen; to resume, run {COMMAND} unfreeze"
+    live = incident.attempt.live
+    is_due = live is not None and (live.approval or incident.status is IncidentStatus.PROPOSED)
+    if live is not None and is_due and (busy := busy_sibling(council, incident, live.plan)):
+        return f"the plan waits for the fix of {busy}, another instance of the service"
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         return approval_reason(incident, council)
     if incident.status in UNDER_WAY and incident.attempt.why_not:
         return incident.attempt.why_not
     return _timeout_reason(incident, council)
+
+
+def instance_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+    """Return why a plan was withheld, or the state of every host after a rolling plan stopped, or ""."""
+    last = next((it for it in reversed(incident.attempts) if it.certificate), None)
+    if last is not None and is_rollout(council, last) and last.why_not:
+        return f"the plan did not finish; {last.why_not}"
+    return agreed_obstacle(incident, council)
 
 
 def not_done_because(attempt: Attempt) -> str:

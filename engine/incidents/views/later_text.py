@@ -65,6 +65,7 @@ from engine.core.types import (
     SeveritySet,
     SourceKind,
     StateDigestReported,
+    StepCleared,
     StepFailureExplained,
     StepStarted,
     SymptomSource,
@@ -126,6 +127,7 @@ NewestOperation = (
     | ChangeJudged
     | RevertRequested
     | StepStarted
+    | StepCleared
     | IncidentDeclared
     | SeverityAssessed
     | SeveritySet
@@ -228,6 +230,8 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             return f"judges change {short_change_id(operation.change)} {operation.verdict}{reason}"
         case RevertRequested():
             return f"requests a revert of change {short_change_id(operation.change)}"
+        case StepCleared():
+            return f"clears step {operation.step + 1} of the {'undo' if operation.undo else 'plan'}"
         case StepStarted():
             step = f"{'the undo of ' if operation.undo else ''}step {operation.step + 1}"
             return f"{step} has started and is still running"

@@ -5,7 +5,8 @@ observed afterwards. After a crash, an intended step is done, not done or unknow
 done is reported. A step that is not done may be executed while its certificate is valid. An unknown
 outcome is reported to the state machine. No step is repeated without checking first.
 
-Plans for different services run concurrently. Each service has at most one running plan.
+Plans for different services run concurrently. Each service has at most one running plan. Of a plan
+for several nodes, each actuator runs only its own step, once the agents have cleared that step.
 """
 
 import asyncio
@@ -18,6 +19,7 @@ import msgspec
 import structlog
 
 from engine.consensus.client import Overloaded
+from engine.consensus.cluster import plan_nodes
 from engine.consensus.cluster.action_catalogue import plan_rejection_reason
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.certificate import certificate_digest
@@ -33,6 +35,13 @@ from engine.consensus.cluster.epoch_history import (
 )
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.plan_nodes import (
+    executing_service,
+    is_rolling,
+    node_of,
+    spans_nodes,
+    unrunnable_reason,
+)
 from engine.consensus.cluster.policy import SLOW_STEP_MS, Rules
 from engine.core.clock import Clock
 from engine.core.codec import NO_DIGEST, Malformed, decode, digest_of, encode
@@ -64,6 +73,7 @@ from engine.remediation.actuator.authorization import (
     ActionRequest,
     ExecutionConditions,
     authorization_objection,
+    cleared_step,
     execution_objection,
     is_operator_undo,
     steps_of,
@@ -92,9 +102,8 @@ MAX_HELD = 64
 MAX_REFUSALS = 64
 """Refused freezes and unfreezes that are remembered as logged."""
 NOTHING_TO_UNDO = "the action never ran, so there is nothing to undo"
-SPANS_SEVERAL_NODES = (
-    "the plan's services are on several nodes, and no single executor can reach them all"
-)
+SPANS_SEVERAL_NODES = plan_nodes.SPANS_SEVERAL_NODES
+NOT_CLEARED = "the agents' clearance of this step has expired"
 
 log = structlog.get_logger()
 
@@ -299,18 +308,24 @@ class Actuator:
         finally:
             self._busy_services -= services
 
-    def _places_of(self, order: ActionRequest) -> set[str]:
-        """Return the names of the nodes whose services the action request ``order`` would change."""
-        specs = (self._law.fleet.spec(it.service) for it in order.certificate.plan.actions)
-        return {spec.place if spec is not None else "" for spec in specs}
+    def _is_rolling(self, order: ActionRequest) -> bool:
+        return is_rolling(order.certificate.plan, self._law.fleet, self._law.catalogue)
+
+    def _cleared_step(self, order: ActionRequest) -> int | None:
+        return cleared_step(order, self._constitutions, self._verifier, self._clock.unix_ms())
+
+    def _own_steps(self, order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
+        """Return the steps of a request for which this actuator is responsible now."""
+        steps, fleet = steps_of(order), self._law.fleet
+        if self._is_rolling(order):
+            cleared = self._cleared_step(order)
+            steps = [it for it in steps if it[0].step == cleared]
+        elif spans_nodes(order.certificate.plan, fleet):
+            return [] if self._place else steps  # The engine's actuator refuses it for all.
+        return [it for it in steps if node_of(it[1], fleet) == self._place]
 
     async def _obey(self, order: ActionRequest) -> None:
-        places = self._places_of(order)
-        is_scattered = len(places) > 1
-        # If the plan spans several nodes, the actuator on the engine's node responds for all.
-        if self._place != ("" if is_scattered else places.pop()):
-            return
-        steps = steps_of(order)
+        steps = self._own_steps(order)
         entries = [self._journal.entry(key) for key, _ in steps]
         if all(entry is not None and entry.progress is StepProgress.REPORTED for entry in entries):
             return
@@ -318,11 +333,11 @@ class Actuator:
         if objection:
             self._refuse("order_refused", objection)
             return
-        if is_scattered:
-            # A local binding with the name of a remote service is a different service or is
-            # outdated.
-            self._refuse("order_refused", SPANS_SEVERAL_NODES)
-            await self._hold(steps[0][0], SPANS_SEVERAL_NODES)
+        if reason := unrunnable_reason(
+            order.certificate.plan, self._law.fleet, self._law.catalogue
+        ):
+            self._refuse("order_refused", reason)
+            await self._hold(steps[0][0], reason)
             return
         services = _services_of(order)
         if busy := services & self._busy_services:
@@ -490,6 +505,8 @@ class Actuator:
         return self._policy_in(epoch)
 
     def _objection_now(self, order: ActionRequest, conditions: ExecutionConditions) -> str:
+        if self._is_rolling(order) and self._cleared_step(order) is None:
+            return NOT_CLEARED
         mode = self._law.mode(order.certificate.plan)
         if mode is Policy.AUTO and order.certificate.body.approval != NO_DIGEST:
             # The state machine required approval because this fix was new for the service. An
@@ -503,11 +520,12 @@ class Actuator:
         The resource in the settings must be the one that operators applied to the fleet. Return an
         empty string if it is.
         """
-        spec = self._law.fleet.spec(action.service)
+        service = executing_service(action)
+        spec = self._law.fleet.spec(service)
         pinned = spec.bound if spec is not None else ""
-        if pinned and self.bound.get(action.service, "") != pinned:
+        if pinned and self.bound.get(service, "") != pinned:
             return (
-                f"the resource of {action.service} in the settings differs from the one that "
+                f"the resource of {service} in the settings differs from the one that "
                 "was applied to the fleet"
             )
         return ""
@@ -518,7 +536,11 @@ class Actuator:
         )
         now = self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
         is_slow = certificate_digest(order.certificate.body) in self._slow_plans
-        return msgspec.structs.replace(now, extension_ms=SLOW_STEP_MS if is_slow else 0)
+        cleared = self._cleared_step(order)
+        is_continued = cleared is not None and bool(cleared or order.undo_orders)
+        return msgspec.structs.replace(
+            now, extension_ms=SLOW_STEP_MS if is_slow else 0, is_continued=is_continued
+        )
 
     def _refuse(self, event: str, why: str) -> None:
         """Log why an action request was refused, unless the previous refusal had the same reason.

@@ -12,6 +12,7 @@ import msgspec
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
+from engine.consensus.cluster.epoch_config import has_weak_quorum
 from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
@@ -25,6 +26,7 @@ from engine.core.types import (
     IncidentWorsened,
     Policy,
     Repair,
+    StepCleared,
     UndoRequested,
 )
 from engine.remediation.actuator.approvals import (
@@ -48,6 +50,8 @@ class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Encoded ``Signed`` submissions: ``IncidentWorsened`` from f+1 agents, or one operator's request."""
     approval: bytes | msgspec.UnsetType = msgspec.UNSET
     """The encoded ``Signed`` submission with the approval that the certificate cites. From format 5 on."""
+    clearances: tuple[bytes, ...] | msgspec.UnsetType = msgspec.UNSET
+    """Encoded ``Signed`` submissions with ``StepCleared``, for a plan that runs host by host."""
 
 
 class ExecutionConditions(msgspec.Struct, frozen=True):
@@ -72,6 +76,11 @@ class ExecutionConditions(msgspec.Struct, frozen=True):
     """Whether an operator requested this undo."""
     extension_ms: int = 0
     """How long after its expiry the plan may continue, because an earlier step of it was slow."""
+    is_continued: bool = False
+    """Whether the agents have just cleared this step of an undo, or a later step of a plan.
+
+    The clearance then replaces the time limits, and the steps before it ran on other nodes.
+    """
 
 
 def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
@@ -81,6 +90,26 @@ def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
     digest = certificate_digest(order.certificate.body)
     actions = plan.undo if undo else plan.actions
     return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
+
+
+def cleared_step(
+    order: ActionRequest, epochs: Sequence[Genesis], verifier: Verifier, now_ms: int
+) -> int | None:
+    """Return the step of a request that f+1 agents allow to begin at ``now_ms``, or None."""
+    newest, signers = epochs[-1], dict[int, set[AuthorId]]()
+    wanted = (certificate_digest(order.certificate.body), bool(order.undo_orders))
+    for raw in (order.clearances or ())[: newest.n]:
+        submission = verified_submission(raw, epochs, verifier)
+        if submission is None or submission.author not in newest.agent_keys():
+            continue
+        for it in submission.operations:
+            if (
+                isinstance(it, StepCleared)
+                and (it.certificate, it.undo) == wanted
+                and now_ms < it.not_after_ms
+            ):
+                signers.setdefault(it.step, set()).add(submission.author)
+    return max((step for step, it in signers.items() if has_weak_quorum(it, newest)), default=None)
 
 
 def undone_steps(certificate: Certificate) -> list[ActionKey]:
@@ -142,7 +171,10 @@ def execution_objection(
         return "the plan is being undone or was undone"
     if body.attempt < conditions.newest_attempt:
         return "a later attempt for this incident has already run"
-    if conditions.now_ms >= body.not_after_ms + conditions.extension_ms:
+    if (
+        conditions.now_ms >= body.not_after_ms + conditions.extension_ms
+        and not conditions.is_continued
+    ):
         return PLAN_EXPIRED
     mode = mode or rules.automation.mode(order.certificate.plan.risk)
     if mode is Policy.OBSERVE:
@@ -160,7 +192,8 @@ def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str
     if conditions.changed_since:
         return "a newer action has run on the same service"
     # f faulty agents could hold back one honest agent's statement and add their own much later.
-    if not conditions.by_operator and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
+    is_current = conditions.by_operator or conditions.is_continued
+    if not is_current and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
         return "the agents' time limit for an undo has passed; an operator can still request it"
     return ""
 
