@@ -1,0 +1,136 @@
+"""Five agents and one real actuator for each host of a service, on a simulated clock."""
+
+from pathlib import Path
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from engine.checks.model import CheckReport, RequestTotals
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.cluster.fleet_manifest import CallSpec, FleetStatus, ServiceSpec
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.codec import encode
+from engine.core.types import (
+    FaultKind,
+    Hypothesis,
+    InstanceId,
+    RemediationPlan,
+    Repair,
+    RollBack,
+    ServiceName,
+)
+from engine.remediation.actuator.actuator import Actuator
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.remediation.actuator.journal import ActionJournal
+from engine.telemetry.samples import ChecksObservation, Observation
+from tests.cluster_harness import ACTUATOR, VERIFIER
+from tests.unit.agents.checked_site import FLEET, PROXY, WEB, Site
+from tests.unit.remediation.actuator.fake_orchestrator import (
+    FIRST,
+    FakeLog,
+    ManualClock,
+    Shop,
+    certify,
+)
+
+
+class Hosts(Site):
+    """A proxy in front of ``count`` instances of ``shop``, on the nodes ``h0``, ``h1`` and so on."""
+
+    def __init__(self, directory: Path, count: int = 3, catalogue: Catalogue = NEWEST) -> None:
+        self.names = [ServiceName(f"shop-h{it}") for it in range(count)]
+        specs = [ServiceSpec(it, "http", "1", bound="unit", place=it[5:]) for it in self.names]
+        calls = [CallSpec(PROXY, it) for it in self.names]
+        fleet = replace(FLEET, service=(*FLEET.service, *specs), call=(*FLEET.call, *calls))
+        self.silent: set[str] = set()
+        self.erring: set[str] = set()
+        """The instances that fail half of their requests."""
+        self._served = {it: RequestTotals(service=it, is_entry=False) for it in self.names}
+        super().__init__(catalogue, fleet=fleet)
+        self.processes |= dict.fromkeys(self.names, self.processes[WEB])
+        self.releases |= dict.fromkeys(self.names, self.releases[WEB])
+        self.shop, self._directory = Shop(dict.fromkeys(self.names, FIRST)), directory
+        self._log, self._clock = FakeLog(), ManualClock()
+        self.restart_actuators()
+        self.run(12)
+
+    def restart_actuators(self) -> None:
+        self.actuators = [self._actuator(it) for it in self.names]
+
+    def _actuator(self, name: str) -> Actuator:
+        council, journal = self.council, ActionJournal(self._directory / name)
+        actuator = Actuator(
+            *(council.genesis, council.rules, council.manifest, VERIFIER),
+            *(journal, self.shop, self._log, self._clock),
+            place=name[5:],
+        )
+        actuator.bound = {name: "unit"}
+        return actuator
+
+    def plan(self, *actions: Repair) -> RemediationPlan:
+        """Return a plan with ``actions``, or else the rollback of all instances."""
+        actions = actions or tuple(RollBack(it, FIRST, "0.9") for it in self.names)
+        hypothesis = Hypothesis(actions[0].service, FaultKind.BAD_DEPLOY, 900)
+        council = self.council
+        return action_catalogue.plan(
+            actions, hypothesis, council.manifest, self.now_ms + 50_000, council.law.catalogue
+        )
+
+    def instance(self, name: ServiceName) -> InstanceId:
+        status = self.windows[0].status(name)
+        assert status is not None
+        assert status.generation is not None
+        return status.generation
+
+    def begin(self, plan: RemediationPlan) -> None:
+        """Open an incident and certify ``plan``."""
+        self.harness.key = self.council.next_key(plan.hypothesis.service)
+        self.harness.open()
+        certify(self.harness, plan)
+
+    def request(self) -> ActionRequest:
+        """Return the request that an agent sends to the actuators now."""
+        incident = self.harness.incident
+        attempt = incident.acting_attempt
+        assert attempt.certificate is not None
+        orders = attempt.undo_orders.values() if incident.status is IncidentStatus.UNDOING else ()
+        cleared = tuple(self.council.clearances.get(incident.key, {}).values())
+        return ActionRequest(attempt.certificate, tuple(orders), UNSET, cleared or UNSET)
+
+    async def send(self, request: ActionRequest) -> None:
+        self._clock.now_ms = self.now_ms
+        for actuator in self.actuators:
+            if f"shop-h{self.actuators.index(actuator)}" not in self.silent:
+                await actuator.obey(encode(request))
+        while self._log.said:
+            self.harness.say(ACTUATOR, self._log.said.pop(0))
+
+    async def work(self, seconds: int) -> None:
+        """Let the agents and the actuators work until the plan or its undo ends."""
+        for _ in range(seconds // 2):
+            self.run(2, step_s=2)
+            if self.harness.status() not in (IncidentStatus.CERTIFIED, IncidentStatus.UNDOING):
+                return
+            await self.send(self.request())
+
+    @property
+    def steps(self) -> list[tuple[int, bool]]:
+        """The steps that took effect, each with whether it was an undo."""
+        return [(it.step, it.undo) for it in self.shop.effects]
+
+    def _status(self) -> FleetStatus:
+        return FleetStatus(
+            tuple(it for it in super()._status().services if it.name not in self.silent)
+        )
+
+    def _observe(self) -> list[Observation]:
+        seen = super()._observe()
+        for name, it in self._served.items():
+            failed = it.failed + 2 * (name in self.erring)
+            totals = replace(it, requests=it.requests + 4, failed=failed, internal_errors=failed)
+            self._served[name] = totals
+            report = CheckReport(at_ms=self.now_ms, node=name[5:], traffic=(totals,))
+            if name not in self.silent:
+                seen.append(ChecksObservation(self.now_ms, report))
+        return seen

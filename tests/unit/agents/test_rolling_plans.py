@@ -1,0 +1,176 @@
+"""Plans run host by host, spare the last healthy instance, and share their trust between instances."""
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.agents.changes.other_causes import survey
+from engine.agents.fixes.instance_safety import plan_obstacle
+from engine.agents.verify.steps import CLEARANCE_MS
+from engine.agents.verify.verification import is_over
+from engine.changes.model import ChangeReadings
+from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.earned_trust import has_earned_trust
+from engine.consensus.state_machine.incident_history import newest_results
+from engine.core.codec import digest_of
+from engine.core.types import (
+    AssessmentVerdict,
+    ChangeKind,
+    InstanceId,
+    RestartService,
+    StepCleared,
+    UndoRequested,
+)
+from engine.incidents.views.blockers import blocking_reason
+from tests.cluster_harness import AGENTS, OPERATOR
+from tests.unit.agents.checked_site import PROXY
+from tests.unit.agents.several_hosts import Hosts
+from tests.unit.remediation.actuator.fake_orchestrator import FIRST
+
+
+async def test_ten_hosts_are_fixed_in_turn_across_restarts_of_the_actuators(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 10)
+    hosts.begin(hosts.plan())
+    await hosts.work(8)
+    assert hosts.steps == [(0, False)]
+    hosts.restart_actuators()
+    await hosts.work(200)
+    assert hosts.steps == [(it, False) for it in range(10)]
+    assert hosts.harness.status() is IncidentStatus.ACTED
+
+
+async def test_a_step_needs_current_clearances_of_two_agents(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path)
+    hosts.begin(hosts.plan())
+    cleared = StepCleared(hosts.harness.key, hosts.harness.certificate_name, 0, False, 1 << 60)
+    assert "does not wait" in hosts.harness.ignored(AGENTS[0], replace(cleared, step=1))
+    hosts.harness.say(AGENTS[0], cleared)
+    await hosts.send(hosts.request())
+    hosts.run(1)
+    request = hosts.request()
+    hosts.now_ms += CLEARANCE_MS
+    await hosts.send(request)
+    assert not hosts.steps
+
+
+async def test_a_failed_step_stops_the_plan_and_only_the_done_steps_are_undone(
+    tmp_path: Path,
+) -> None:
+    hosts = Hosts(tmp_path, 4)
+    hosts.shop.running[hosts.names[2]] = InstanceId(1, 1, "other")
+    hosts.begin(plan := hosts.plan())
+    await hosts.work(60)
+    incident = hosts.harness.incident
+    assert incident.status is IncidentStatus.HANDED_OVER
+    assert blocking_reason(incident, hosts.council) == (
+        "the plan did not finish; done: shop on h0, shop on h1; stopped at shop on h2: the action "
+        "was not done: the process instance has changed since the plan was made; "
+        "not attempted: shop on h3"
+    )
+    undo = UndoRequested(hosts.harness.command(), incident.key, incident.version, plan_digest(plan))
+    hosts.harness.say(OPERATOR, undo)
+    await hosts.work(60)
+    assert hosts.steps == [(0, False), (1, False), (2, True), (3, True)]
+    assert incident.attempts[0].is_undone
+
+
+async def test_an_instance_that_still_fails_after_its_step_stops_the_plan(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path)
+    hosts.erring = set(hosts.names)
+    hosts.begin(hosts.plan())
+    await hosts.work(120)
+    assert hosts.steps == [(0, False)]
+    assert hosts.harness.status() is IncidentStatus.HANDED_OVER
+    assert "could not confirm that shop on h0 is healthy" in hosts.harness.attempt.why_not
+
+
+def test_the_voters_reject_a_restart_of_the_last_healthy_instance(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    first, second = hosts.names
+    hosts.silent = {second}
+    hosts.run(20)
+    hosts.harness.key = hosts.council.next_key(first)
+    hosts.harness.open()
+    proposal = hosts.harness.propose(hosts.plan(RestartService(first, hosts.instance(first))))
+    hosts.run(1)
+    assert proposal.refused
+    assert {it.verdict for it in proposal.assessments.values()} == {AssessmentVerdict.REJECT}
+    assert "last healthy" in plan_obstacle(
+        proposal.plan, hosts.council, hosts.windows[0], hosts.now_ms
+    )
+
+
+def test_no_instance_is_protected_when_all_fail(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    hosts.erring = set(hosts.names)
+    hosts.run(4)
+    assert not plan_obstacle(hosts.plan(), hosts.council, hosts.windows[0], hosts.now_ms)
+
+
+def test_an_older_ledger_cannot_run_a_plan_on_several_nodes(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2, RELEASED[-2])
+    assert "5.3" in plan_obstacle(hosts.plan(), hosts.council, hosts.windows[0], hosts.now_ms)
+
+
+def test_two_incidents_act_on_the_instances_of_a_service_in_turn(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    harness = hosts.harness
+    hosts.begin(hosts.plan(RestartService(hosts.names[0], FIRST)))
+    running = harness.certificate_name
+    harness.key = hosts.council.next_key(hosts.names[1])
+    harness.open()
+    harness.decide(hosts.plan(RestartService(hosts.names[1], FIRST)))
+    assert harness.status() is IncidentStatus.PROPOSED
+    harness.act(certificate=running)
+    assert harness.status() is IncidentStatus.DECIDED
+
+
+def test_a_fix_that_lasted_on_one_instance_is_trusted_on_its_sibling(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    council, (first, second) = hosts.council, hosts.names
+    hosts.begin(hosts.plan(RestartService(first, FIRST)))
+    hosts.harness.act()
+    hosts.harness.recover()
+    other = hosts.plan(RestartService(second, FIRST))
+    assert not has_earned_trust(other, council.records, council.law)
+    hosts.harness.end_probation()
+    assert has_earned_trust(other, council.records, council.law)
+    assert newest_results(council.memory, 3, council.law)[f"{second} restart-service"] == (True,)
+
+
+def test_a_silent_caller_does_not_hide_a_recovery(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    hosts.silent = {PROXY}
+    hosts.run(20)
+    since_ms = hosts.now_ms - 10_000
+    hosts.begin(hosts.plan(RestartService(hosts.names[0], FIRST)))
+    hosts.harness.act()
+    assert is_over(hosts.harness.incident, hosts.council, hosts.windows[0], since_ms, hosts.now_ms)
+
+
+def test_a_change_is_excused_only_by_an_unchanged_sibling_that_fails_alike(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    changed, sibling = hosts.names
+    at_ms = hosts.now_ms
+    readings = ChangeReadings(
+        change=digest_of("change", b""),
+        service=changed,
+        started_ms=at_ms,
+        settled_ms=at_ms,
+        until_ms=at_ms,
+    )
+
+    def is_excused() -> bool:
+        hosts.run(20, step_s=4)
+        return survey(
+            hosts.windows[0], readings, [ChangeKind.RELEASE], hosts.now_ms
+        ).has_other_cause
+
+    hosts.erring = {changed}
+    assert not is_excused()
+    hosts.erring = {changed, sibling}
+    assert is_excused()
+    hosts.restart(sibling, "2")
+    assert not is_excused()
