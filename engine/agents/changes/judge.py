@@ -10,6 +10,7 @@ from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
 from engine.changes.verdicts.ids import Reason
 from engine.changes.verdicts.rules import UNDECIDED_AFTER_MS, judge_leak
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.rollouts import pending_step
 from engine.consensus.state_machine.service_changes import needs_report
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES, AgreedChange
 from engine.core.types import (
@@ -181,16 +182,15 @@ class ChangeJudge:
         )
 
     def _is_being_undone(self, change: Digest) -> bool:
-        """Check whether the actuator has a certified plan that reverts ``change`` and has not finished."""
-        certified = (
-            it for it in self._machine.open_incidents if it.status is IncidentStatus.CERTIFIED
-        )
-        plans = (it.attempt.live.plan for it in certified if it.attempt.live is not None)
-        return any(
-            isinstance(action, RevertChange) and action.change == change
-            for plan in plans
-            for action in plan.actions
-        )
+        """Check whether the actuator may have begun to revert ``change`` in a plan that has not finished."""
+        for incident in self._machine.open_incidents:
+            live, pending = incident.attempt.live, pending_step(self._machine, incident)
+            if live is None or incident.status is not IncidentStatus.CERTIFIED:
+                continue
+            begun = live.plan.actions[: pending.step + pending.is_cleared if pending else None]
+            if any(isinstance(it, RevertChange) and it.change == change for it in begun):
+                return True
+        return False
 
     def _judge_current(
         self, readings: ChangeReadings, kinds: tuple[ChangeKind, ...], now_ms: int

@@ -57,11 +57,12 @@ class StepVerifier:
                 awaited = IncidentStep.UNDO if pending.undo else IncidentStep.ACT
                 yield StepTimedOut(incident.key, incident.attempt.number, awaited)
             return
+        renewals = 0 if pending.is_cleared else waited_ms // RENEWAL_MS
         is_open = not pending.is_cleared or (waited_ms < CLEARANCE_MS and not pending.has_started)
         if (
             is_open
             and self._may_begin(pending, reached.unix_ms, now.unix_ms)
-            and self._once("step", incident.key, name, str(now.monotonic_ms // RENEWAL_MS))
+            and self._once("step", incident.key, name, str(renewals))
         ):
             digest, until_ms = certificate_digest(body), now.unix_ms + CLEARANCE_MS
             yield StepCleared(incident.key, digest, pending.step, pending.undo, until_ms)

@@ -55,6 +55,7 @@ _EVENT_PHRASES = {
     "decided": "decided: {}",
     "asks": "requested approval: {}",
     "certificate": "issued certificate {}",
+    "step-cleared": "verified the instances: {}",
     "step-started": "reported that {}",
     "acted": "reported: {}",
     "undo-requested": "requested the undo",

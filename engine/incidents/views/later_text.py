@@ -231,7 +231,9 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
         case RevertRequested():
             return f"requests a revert of change {short_change_id(operation.change)}"
         case StepCleared():
-            return f"clears step {operation.step + 1} of the {'undo' if operation.undo else 'plan'}"
+            return (
+                f"step {operation.step + 1} of the {'undo' if operation.undo else 'plan'} may begin"
+            )
         case StepStarted():
             step = f"{'the undo of ' if operation.undo else ''}step {operation.step + 1}"
             return f"{step} has started and is still running"
