@@ -12,7 +12,7 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
-from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
 
@@ -110,6 +110,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     externals: tuple[ExternalHealth, ...] = ()
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
+    servers: tuple[ProxyServer, ...] = ()
 
 
 class Collector(ABC):

@@ -11,6 +11,7 @@ from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
 from engine.topology.model import Connection
 
@@ -40,3 +41,4 @@ def machine_collectors(
         yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings))
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
     yield access_logs
+    yield from server_collectors(services)

@@ -5,7 +5,7 @@ from enum import IntEnum, StrEnum
 import msgspec
 
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
-from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
@@ -228,6 +228,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     externals: tuple[ExternalHealth, ...] = ()
     walked_ms: int | None = None
     """When the last finished walk began. None if this machine runs no walks."""
+    servers: tuple[ProxyServer, ...] = ()
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

@@ -21,7 +21,7 @@ from engine.checks.model import (
 )
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
-from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
 
@@ -53,6 +53,7 @@ class _CollectorState:
     externals: tuple[ExternalHealth, ...] = ()
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
+    servers: tuple[ProxyServer, ...] = ()
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -94,7 +95,7 @@ class ReportBuilder:
         self.system_map = result.system_map or self.system_map
         state.sites, state.externals = result.sites, result.externals
         state.chains = tuple(replace(it, lines=_limited(it.lines)) for it in result.chains)
-        state.walked_ms = result.walked_ms
+        state.walked_ms, state.servers = result.walked_ms, result.servers[:MAX_READINGS]
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         ignored = {(it.service, it.object.name) for it in result.findings if self._ignores(it)}
@@ -141,6 +142,7 @@ class ReportBuilder:
             usage=_combined(it.usage for it in working if it.usage is not None),
             failed=tuple(reading for it in working for reading in it.failed),
             sockets=tuple(reading for it in working for reading in it.sockets),
+            servers=tuple(server for it in working for server in it.servers),
             system_map=self.system_map,
             sites=tuple(site for it in working for site in it.sites),
             externals=tuple(external for it in working for external in it.externals),

@@ -54,3 +54,26 @@ class ServiceSockets(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     waits_for: PeerWait | None = None
     owes_response: bool = False
     """Whether a data store has left a client's last message unanswered. A standby expects no answer."""
+
+
+class ProxyServer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One server of a load balancer that can drain it."""
+
+    proxy: str
+    name: str
+    """``BACKEND/SERVER``."""
+    address: str = ""
+    port: int = 0
+    weight: int = 0
+    is_ready: bool = False
+    """Whether it passes the proxy's health check, and is neither in maintenance nor in the state drain."""
+
+    @property
+    def is_in_rotation(self) -> bool:
+        """Whether the proxy sends new requests to this server."""
+        return self.is_ready and self.weight > 0
+
+    def shares_backend(self, other: "ProxyServer") -> bool:
+        """Check whether ``other`` is another server of the same backend."""
+        backends = {(it.proxy, it.name.partition("/")[0]) for it in (self, other)}
+        return len(backends) == 1 and other.name != self.name

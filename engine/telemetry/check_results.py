@@ -27,6 +27,7 @@ from engine.checks.traffic_readings import (
     MAX_READINGS,
     UNPROBED_ROUTES,
     FailedRequests,
+    ProxyServer,
     ServiceSockets,
 )
 from engine.consensus.cluster.command_triggers import CommandTrigger
@@ -268,6 +269,32 @@ class CheckResults:
         current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
         found = (it for report in current for it in report.sockets if it.service == service)
         return next(found, ServiceSockets(service=service))
+
+    def proxy_servers(self, manifest: Manifest, now_ms: int) -> dict[ProxyServer, str]:
+        """Return the current servers of the load balancers, each with the service at its address or ""."""
+        found = {}
+        for node, (at_ms, report) in self._reports.items():
+            for it in report.servers[:MAX_READINGS] if now_ms - at_ms <= REPORT_STALE_MS else ():
+                if (spec := manifest.spec(it.proxy)) is not None and spec.place == node:
+                    found[it] = self._service_at(it, node)
+        return found
+
+    def _service_at(self, server: ProxyServer, proxy_node: str) -> str:
+        is_local = server.address.startswith("127.") or server.address == "::1"
+        names = {
+            service.name
+            for node, (_, report) in self._reports.items()
+            if (own := report.system_map) is not None
+            if (
+                node == proxy_node
+                if is_local
+                else any(server.address in it.addresses for it in own.hosts if it.node == node)
+            )
+            for service in own.services
+            if service.node == node
+            and any(it.address.port == server.port for it in service.listeners)
+        }
+        return names.pop() if len(names) == 1 else ""
 
     def awaiting_walk(self, since_ms: int, now_ms: int) -> set[str]:
         """Return the nodes that run walks, and have finished none that began after ``since_ms``."""

@@ -118,6 +118,8 @@ class Host(MapPart, frozen=True):
 
     name: str
     node: str = ""
+    addresses: tuple[str, ...] = ()
+    """The IP addresses at which other machines may reach it."""
 
 
 class Omission(MapPart, frozen=True):

@@ -63,7 +63,10 @@ def parse(source: ConfigSource) -> ProxyConfig:
                 tcp += (
                     it for rule in frontend.rules(is_tls=False) for it in rule.location.upstreams
                 )
+    sockets = (it[1:] for it in root.at("global").values("stats") if it[:1] == ["socket"])
+    admin = (it[0].removeprefix("unix@") for it in sockets if ("level", "admin") in pairwise(it))
     return ProxyConfig(
+        admin_socket=next((it for it in admin if it.startswith("/")), ""),
         hosts=tuple(hosts),
         tcp_upstreams=tuple(dict.fromkeys(tcp)),
         tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),

@@ -100,6 +100,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """All certificates, keys and authorities that it names. The proxy does not renew them itself."""
     document_roots: tuple[str, ...] = ()
     """The main directory of each site or location, without those of aliases."""
+    admin_socket: str = ""
+    """The path of HAProxy's runtime socket with the level admin."""
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:
