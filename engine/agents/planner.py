@@ -242,6 +242,7 @@ class AgentPlanner:
         if (pending := pending_step(self._council, incident)) is not None:
             yield from self._steps.due(incident, pending, now)
             return
+        yield from self._steps.put_back(incident, now)
         if self._council.worked_on(incident) is not None or self._is_fix_muted(incident):
             # The incident is waiting for an operator, so step timeouts are paused.
             self._stopwatch.begin_anew(incident, now)
@@ -431,7 +432,7 @@ class AgentPlanner:
     def _judge_recovered(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         underway = {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
         attempt = incident.attempt
-        if incident.status in underway:
+        if incident.status in underway or self._steps.keeps_drained(incident, now):
             return
         if self.agent in attempt.recovered:
             yield from self._withdraw_recovery(incident, now)

@@ -5,8 +5,9 @@ from typing import NamedTuple
 
 from engine.changes.saved_states import SavedStates
 from engine.checks.runner import CheckScheduler
+from engine.checks.traffic.read.haproxy_runtime import admin_socket
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
+from engine.consensus.cluster.catalogues import DRAIN_INSTANCE, RESTART_EXHAUSTED
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import (
@@ -24,6 +25,7 @@ from engine.remediation.actions.databases import (
     Databases,
     StopQueryHandler,
 )
+from engine.remediation.actions.drain_instance import DrainInstanceHandler
 from engine.remediation.actions.replicas import (
     DrainReplicaHandler,
     ReplicaFinder,
@@ -98,6 +100,9 @@ def action_handlers(machine: MachineAccess) -> Handlers:
     restarts = ActionLog(machine.paths.actuator / "replica-restarts.jsonl", machine.clock)
     handlers[RestartReplica] = RestartReplicaHandler(finder, restarts)
     handlers[DrainReplica] = DrainReplicaHandler(finder)
+    handlers[DRAIN_INSTANCE] = DrainInstanceHandler(
+        lambda proxy: admin_socket([pid for _, pid in machine.reader.processes_of(proxy)])
+    )
     databases = Databases(lambda: checks.collectors if checks else (), machine.clock)
     handlers[StopQuery] = StopQueryHandler(databases)
     handlers[CloseIdleConnections] = CloseIdleConnectionsHandler(databases)

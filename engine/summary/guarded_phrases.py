@@ -7,7 +7,7 @@ from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.checks.wording import size
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.action_guards import is_worker_restart
-from engine.consensus.cluster.catalogues import BLOCK_CLIENT, RESTART_EXHAUSTED
+from engine.consensus.cluster.catalogues import BLOCK_CLIENT, DRAIN_INSTANCE, RESTART_EXHAUSTED
 from engine.consensus.cluster.generic_actions import block_seconds
 from engine.core.types import (
     CloseIdleConnections,
@@ -87,6 +87,10 @@ def _generic_phrase(action: GenericAction) -> tuple[str, ...]:
     if kind == BLOCK_CLIENT:
         minutes = f"{block_seconds(action) // 60} min"
         return "[block|blocked] a flooding client on the web ports of {} for {}", service, minutes
+    if kind == DRAIN_INSTANCE and action.is_undo:
+        return "put {} back into the rotation of {}", service, target.name
+    if kind == DRAIN_INSTANCE:
+        return "[take|took] {} out of the rotation of {}", service, target.name
     if kind == RESTART_EXHAUSTED:
         resource = target.name.replace("-", " ")
         return "[restart|restarted] {} to free its exhausted {}", service, resource

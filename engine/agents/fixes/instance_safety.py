@@ -66,7 +66,7 @@ def is_healthy(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool
 def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether ``action`` would interrupt an instance that is the only healthy one of several.
 
-    If all instances fail, none is protected.
+    If all instances fail, none is protected. An instance that is out of rotation replaces no other.
     """
     interrupts = isinstance(
         action, RestartService | RollBack | RedeployRelease | RevertChange
@@ -74,7 +74,12 @@ def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
     siblings = siblings_of(window.manifest, action.service)
     if not (interrupts and siblings and is_healthy(window, action.service, now_ms)):
         return False
-    return not any(is_healthy(window, it, now_ms) for it in siblings)
+    servers = window.checks.proxy_servers(window.manifest, now_ms)
+    serving = {name for it, name in servers.items() if it.is_in_rotation}
+    idle = set(servers.values()) - serving
+    return action.service not in idle and not any(
+        it not in idle and is_healthy(window, it, now_ms) for it in siblings
+    )
 
 
 def plan_obstacle(

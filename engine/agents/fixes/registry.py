@@ -5,6 +5,7 @@ from engine.agents.fixes.changes import RevertRemedy
 from engine.agents.fixes.commands import CommandRemedy
 from engine.agents.fixes.databases import DatabaseRemedy
 from engine.agents.fixes.disks import DiskRemedy
+from engine.agents.fixes.drains import DrainRemedy
 from engine.agents.fixes.exhaustion import ExhaustionRemedy
 from engine.agents.fixes.floods import FloodRemedy
 from engine.agents.fixes.remedy import Remedy
@@ -27,5 +28,5 @@ REMEDIES: tuple[Remedy, ...] = (
 
 ``PROCESS_REMEDIES`` in ``engine.agents.fixes.processes`` come after them.
 """
-LAST_REMEDIES: tuple[Remedy, ...] = (ExhaustionRemedy(),)
+LAST_REMEDIES: tuple[Remedy, ...] = (ExhaustionRemedy(), DrainRemedy())
 """The guarded remedies that are tried only if the incident would otherwise be escalated."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
+from engine.agents.fixes.drains import is_repaired, is_still_drained
 from engine.agents.fixes.instance_safety import fails_requests, is_last_healthy, is_up
 from engine.agents.fixes.remedy import is_on_hold
 from engine.agents.stopwatch import Now, Stopwatch
@@ -9,7 +10,7 @@ from engine.agents.timeouts import EXPIRY_MARGIN_MS
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.policy import SLOW_STEP_MS
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.rollouts import PendingStep
+from engine.consensus.state_machine.rollouts import PendingStep, active_drains, draining_attempt
 from engine.core.types import IncidentStep, Operation, ServiceName, StepCleared, StepTimedOut
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -23,7 +24,7 @@ RENEWAL_MS = 10_000
 
 
 class StepVerifier:
-    """The part of an agent's planner that moves a rolling plan on, or stops it."""
+    """The part of an agent's planner that moves a rolling plan on or stops it, and ends a drain."""
 
     def __init__(
         self,
@@ -66,6 +67,30 @@ class StepVerifier:
         ):
             digest, until_ms = certificate_digest(body), now.unix_ms + CLEARANCE_MS
             yield StepCleared(incident.key, digest, pending.step, pending.undo, until_ms)
+
+    def keeps_drained(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether ``incident`` must stay open, because it has yet to put an instance back."""
+        attempt = draining_attempt(incident)
+        drains = active_drains(attempt) if attempt is not None else ()
+        return any(is_still_drained(it, self._window, now.unix_ms) for it in drains)
+
+    def put_back(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Yield the clearance for the undo of a drain, once the instance is healthy again."""
+        attempt, window, now_ms = draining_attempt(incident), self._window, now.unix_ms
+        if attempt is None or attempt.body is None or incident.status.is_automatic:
+            return
+        action, since = active_drains(attempt)[0], self._stopwatch.reached(incident, "drained", now)
+        if (
+            not (self._machine.frozen or action.service in self._machine.planned)
+            and self.keeps_drained(incident, now)
+            and is_repaired(action, window, now_ms)
+            and has_stayed_up(window, action.service, since.unix_ms, now_ms)
+            and self._once("put back", incident.key, str(now.monotonic_ms // CLEARANCE_MS))
+        ):
+            digest = certificate_digest(attempt.body)
+            yield StepCleared(
+                incident.key, digest, 0, undo=True, not_after_ms=now_ms + CLEARANCE_MS
+            )
 
     def _may_begin(self, pending: PendingStep, since_ms: int, now_ms: int) -> bool:
         window, action = self._window, pending.action

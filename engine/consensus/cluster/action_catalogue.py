@@ -16,7 +16,7 @@ from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catal
 from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import generic_rejection_reason, is_exhausted_restart
-from engine.consensus.cluster.plan_nodes import is_rolling, node_of
+from engine.consensus.cluster.plan_nodes import executing_service, is_rolling, node_of
 from engine.core.types import (
     MAX_ITEMS,
     Digest,
@@ -172,7 +172,7 @@ def _is_valid_adjustment(action: SetParameter) -> bool:
 
 def _action_rejection_reason(action: Repair, manifest: Manifest, catalogue: Catalogue) -> str:
     spec = manifest.spec(action.service)
-    if spec is None:
+    if spec is None or manifest.spec(executing_service(action)) is None:
         return "acts on a service that is not monitored"
     rule = rule_of(action, catalogue)
     if rule is None:

@@ -145,6 +145,21 @@ GENERIC_RULES: tuple[ActionRule, ...] = (
     ),
 )
 
+DRAIN_INSTANCE = "drain-instance"
+INSTANCE_RULES: tuple[ActionRule, ...] = (
+    ActionRule(
+        *(DRAIN_INSTANCE, RiskLevel.MEDIUM, RiskLevel.HIGH, DRAIN_INSTANCE),
+        proposable=True,
+        target="proxy",
+        parameters=(
+            ParameterRule("server", is_name=True),
+            ParameterRule("weight", 1, 256),
+            ParameterRule("was-down", 0, 1),
+        ),
+        always_asks=True,
+    ),
+)
+
 RELEASED = (
     Catalogue(1, RULES),
     Catalogue(2, RULES),
@@ -159,7 +174,9 @@ RELEASED = (
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=1),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=2),
     Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES), revision=2),
-    Catalogue(5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES), revision=3),
+    Catalogue(
+        5, (*RULES, *PARAMETER_RULES, *GUARDED_RULES, *GENERIC_RULES, *INSTANCE_RULES), revision=3
+    ),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

@@ -16,6 +16,7 @@ from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.cluster.catalogues import Catalogue, genesis_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.plan_nodes import executing_service
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_workloads
 from engine.core.types import (
@@ -176,8 +177,8 @@ class EffectivePolicy(NamedTuple):
         general = self.rules.automation.mode(plan.risk)
         words = [Policy.ASK] if mandatory_approval_reason(plan) else []
         for action in plan.actions:
-            spec = self.fleet.spec(action.service)
-            words.append(general if spec is None else self.mode_at(spec, tag_of(action), general))
+            specs = map(self.fleet.spec, (action.service, executing_service(action)))
+            words += (self.mode_at(it, tag_of(action), general) if it else general for it in specs)
         return reduce(Policy.stricter, words) if words else general
 
     def mode_at(self, spec: ServiceSpec, repair: str, general: Policy) -> Policy:

@@ -1,8 +1,10 @@
 """Builds generic actions, and validates one against its rule in the catalogue. No I/O."""
 
 from engine.checks.fix_readings import ClientBlock
+from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster.catalogues import (
     BLOCK_CLIENT,
+    DRAIN_INSTANCE,
     RESTART_EXHAUSTED,
     ActionRule,
     ParameterRule,
@@ -67,6 +69,31 @@ def exhausted_restart(
 def is_exhausted_restart(action: Repair) -> bool:
     """Check whether ``action`` restarts a service because its pool or heap is exhausted."""
     return isinstance(action, GenericAction) and action.kind == RESTART_EXHAUSTED
+
+
+def drain_action(
+    service: ServiceName, instance: InstanceId, server: ProxyServer, node: str, *, was_down: bool
+) -> GenericAction:
+    """Return the drain of ``server``, behind which ``instance`` runs. It runs on the proxy's ``node``."""
+    parameters = (
+        RecordedFact("server", server.name),
+        RecordedFact("weight", number=server.weight),
+        RecordedFact("was-down", number=int(was_down)),
+    )
+    target = ObjectRef("proxy", server.proxy, node)
+    return GenericAction(
+        service, DRAIN_INSTANCE, target, instance_digest(instance), parameters, has_undo=True
+    )
+
+
+def is_drain(action: Repair) -> bool:
+    """Check whether ``action`` takes an instance out of a load balancer, or puts it back."""
+    return isinstance(action, GenericAction) and action.kind == DRAIN_INSTANCE
+
+
+def parameter_of(action: GenericAction, name: str) -> RecordedFact:
+    """Return the named parameter of ``action``. It is empty if the action has none."""
+    return next((it for it in action.parameters if it.name == name), RecordedFact(name))
 
 
 def instance_digest(instance: InstanceId) -> Digest:

@@ -5,8 +5,9 @@ The planner, the voters, the state machine and the actuator all use these rules.
 
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE
-from engine.core.types import RemediationPlan, Repair, ServiceName
+from engine.core.types import GenericAction, RemediationPlan, Repair, ServiceName
 
 SPANS_SEVERAL_NODES = (
     "the plan's services are on several nodes, which needs ledger format 5.3 (admin upgrade)"
@@ -14,7 +15,9 @@ SPANS_SEVERAL_NODES = (
 
 
 def executing_service(action: Repair) -> ServiceName:
-    """Return the service on whose node ``action`` runs."""
+    """Return the service on whose node ``action`` runs: its target, or the proxy that drains that."""
+    if isinstance(action, GenericAction) and is_drain(action):
+        return ServiceName(action.target.name)
     return action.service
 
 

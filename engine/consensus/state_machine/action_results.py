@@ -18,8 +18,10 @@ from engine.consensus.state_machine.closing import (
 from engine.consensus.state_machine.incident_opening import declare_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.rollouts import (
+    active_drains,
     busy_sibling,
     describe_hosts,
+    draining_attempt,
     is_rollout,
     needless_undo_steps,
     pending_step,
@@ -91,9 +93,22 @@ def apply_step_start(state: MachineState, operation: StepStarted) -> None:
 def apply_clearance(state: MachineState, operation: StepCleared) -> None:
     """Keep an agent's signed statement that the pending step may begin. The actuator needs it as proof."""
     incident = state.incident(operation.incident)
-    if not _is_pending(state, incident, operation):
+    if _is_pending(state, incident, operation):
+        state.clearances.setdefault(incident.key, {})[state.author] = state.signed
+        return
+    # An instance that is healthy again is put back by the undo of its drain.
+    attempt = draining_attempt(incident)
+    if (
+        attempt is None
+        or attempt.body is None
+        or (operation.certificate, operation.undo) != (certificate_digest(attempt.body), True)
+        or incident.status not in _UNDOABLE - {IncidentStatus.ACTED}
+        or any(it.undo_from for it in incident.attempts if it.number > attempt.number)
+    ):
         raise OperationIgnored("the plan does not wait for this step")
-    state.clearances.setdefault(incident.key, {})[state.author] = state.signed
+    attempt.undo_orders[state.author] = state.signed
+    if state.says_enough(attempt.undo_orders):
+        _fire_undo(state, incident, attempt, "")
 
 
 def _is_pending(
@@ -194,13 +209,19 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
     if operation.outcome is not OutcomeKind.DONE:
         next_attempt(docket, incident, _describe_outcome("the action", operation.outcome, attempt))
     elif len(attempt.outcomes) == steps:
-        # Such reports may be minutes old. From format 5 on, only ``RecoveryPrecededAction`` counts.
-        if attempt.recovered and 2 < docket.law.fold < 5:
-            docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
-        # Recovery reports from before the action do not count as recovery after it.
-        attempt.recovered.clear()
-        incident.move(IncidentStatus.ACTED)
-        docket.tell("acted on", incident.key)
+        _finish_plan(docket, incident, attempt)
+
+
+def _finish_plan(docket: MachineState, incident: IncidentLifecycleState, attempt: Attempt) -> None:
+    # Such reports may be minutes old. From format 5 on, only ``RecoveryPrecededAction`` counts.
+    if attempt.recovered and 2 < docket.law.fold < 5:
+        docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
+    # Recovery reports from before the action do not count as recovery after it.
+    attempt.recovered.clear()
+    incident.move(IncidentStatus.ACTED)
+    docket.tell("acted on", incident.key)
+    if active_drains(attempt):
+        return_to_operators(docket, incident, "the drained instance needs a repair")
 
 
 def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection
 from enum import Enum
 
+from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
@@ -24,6 +25,7 @@ class FixEffect(Enum):
     PARTLY_APPLIED = (None, "the fix was only partly applied")
     OTHER_CHANGES = (None, "other changes were made at the same time")
     UNVERIFIED = (None, "no request or check showed a recovery")
+    DRAINED = (None, "a drain only keeps requests away from the instance")
     PENDING = (None, "")
 
     def __init__(self, helped: bool | None, reason: str) -> None:
@@ -38,6 +40,12 @@ def fix_effect(
     is_enough = _is_pair if state is None else state.says_enough
     if any(it is not OutcomeKind.DONE for it in attempt.undo_outcomes.values()):
         return FixEffect.UNDO_FAILED
+    if (
+        attempt.certificate
+        and _has_acted(attempt)
+        and is_drain(attempt.certificate.plan.actions[0])
+    ):
+        return FixEffect.DRAINED
     if attempt.undo_outcomes:
         agents = attempt.undo_orders if state is None else state.genesis.agent_keys()
         got_worse = is_enough([it for it in attempt.undo_orders if it in agents])

@@ -6,11 +6,12 @@ From format 5.3 on.
 from typing import NamedTuple
 
 from engine.consensus.cluster.action_catalogue import undo_of
+from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, label_of, siblings_of
 from engine.consensus.cluster.plan_nodes import is_rolling
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
-from engine.core.types import OutcomeKind, RemediationPlan, Repair
+from engine.core.types import GenericAction, OutcomeKind, RemediationPlan, Repair
 
 _ACTING = (IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING)
 
@@ -93,6 +94,20 @@ def describe_hosts(
         f"not attempted: {', '.join(left)}" if left else "",
     )
     return "; ".join(filter(None, parts))
+
+
+def active_drains(attempt: Attempt) -> list[GenericAction]:
+    """Return the drains that ``attempt`` has carried out, unless their undo has begun."""
+    actions = (
+        attempt.certificate.plan.actions if attempt.certificate and not attempt.undo_from else ()
+    )
+    done = (it for at, it in enumerate(actions) if attempt.outcomes.get(at) is OutcomeKind.DONE)
+    return [it for it in done if isinstance(it, GenericAction) and is_drain(it)]
+
+
+def draining_attempt(incident: IncidentLifecycleState) -> Attempt | None:
+    """Return the newest attempt that keeps an instance out of rotation, or None."""
+    return next((it for it in reversed(incident.attempts) if active_drains(it)), None)
 
 
 def busy_sibling(

@@ -7,7 +7,7 @@ from engine.agents.fixes.instance_safety import agreed_obstacle
 from engine.agents.past_attempts import rejected_actions
 from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
-from engine.consensus.state_machine.rollouts import busy_sibling, is_rollout
+from engine.consensus.state_machine.rollouts import active_drains, busy_sibling, is_rollout
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
@@ -63,10 +63,15 @@ def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMach
 
 
 def instance_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
-    """Return why a plan was withheld, or the state of every host after a rolling plan stopped, or ""."""
+    """Return why a plan was withheld, the hosts of a plan that stopped, or a drained instance, or ""."""
     last = next((it for it in reversed(incident.attempts) if it.certificate), None)
     if last is not None and is_rollout(council, last) and last.why_not:
         return f"the plan did not finish; {last.why_not}"
+    if last is not None and (drains := active_drains(last)):
+        return (
+            f"{drains[0].service} is out of the rotation of {drains[0].target.name} and needs a "
+            "repair; it is put back when it is healthy again"
+        )
     return agreed_obstacle(incident, council)
 
 

@@ -15,6 +15,7 @@ from engine.consensus.cluster.certificate import certificate_digest, certificate
 from engine.consensus.cluster.epoch_config import has_weak_quorum
 from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.core.codec import NO_DIGEST
@@ -165,6 +166,8 @@ def execution_objection(
     if conditions.recent_actions >= most:
         return f"too many actions in ten minutes: the policy allows {most}"
     if order.undo_orders:
+        if _only_drains(order):  # An instance is put back whenever, and however, it was repaired.
+            conditions = msgspec.structs.replace(conditions, changed_since=False, is_continued=True)
         return _undo_timing_objection(rules, conditions)
     body = order.certificate.body
     if conditions.undo_begun:
@@ -184,6 +187,10 @@ def execution_objection(
     if body.not_after_ms > conditions.now_ms + rules.spans.of(mode):
         return "the plan expires later than the policy allows"
     return ""
+
+
+def _only_drains(order: ActionRequest) -> bool:
+    return all(map(is_drain, order.certificate.plan.actions))
 
 
 def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str:
@@ -240,6 +247,8 @@ def _undo_signers(
             match operation:
                 case IncidentWorsened() if author in agents:
                     fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
+                case StepCleared(undo=True) if author in agents and _only_drains(order):
+                    fits = operation.certificate == certificate_digest(body)
                 case UndoRequested() if author in genesis.operators and is_responder(
                     author, genesis
                 ):

@@ -9,6 +9,7 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
+from engine.consensus.cluster.plan_nodes import executing_service
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import MAX_TEXT, GenericAction, GuardedAction, OutcomeKind, RunCommand
 from engine.remediation.actions.handler import ActionHandler
@@ -58,11 +59,10 @@ class GuardedExecutor:
             return _not_done("this action is not available on this machine")
         if self._store.mark(key) is not None:
             return await self.observe(key, action)
-        if self._reader.is_monitored_only(action.service) and not isinstance(action, RunCommand):
+        service = executing_service(action)
+        if self._reader.is_monitored_only(service) and not isinstance(action, RunCommand):
             return _not_done(MONITORED_ONLY)
-        if self._reader.manages(action.service) and (
-            hold := self._reader.current_hold(action.service)
-        ):
+        if self._reader.manages(service) and (hold := self._reader.current_hold(service)):
             return _not_done(str(hold))
         try:
             async with asyncio.timeout(handler.timeout_s):

@@ -6,6 +6,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from engine.checks.model import CheckReport, RequestTotals
+from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import CallSpec, FleetStatus, ServiceSpec
@@ -24,6 +25,8 @@ from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal
 from engine.telemetry.samples import ChecksObservation, Observation
+from engine.topology.model import Host, Listener, Service, SystemMap
+from engine.topology.proxy.model import Address
 from tests.cluster_harness import ACTUATOR, VERIFIER
 from tests.unit.agents.checked_site import FLEET, PROXY, WEB, Site
 from tests.unit.remediation.actuator.fake_orchestrator import (
@@ -46,6 +49,8 @@ class Hosts(Site):
         self.silent: set[str] = set()
         self.erring: set[str] = set()
         """The instances that fail half of their requests."""
+        self.weights: dict[str, int] = {}
+        """The weight of each instance in the proxy, if that has a runtime socket."""
         self._served = {it: RequestTotals(service=it, is_entry=False) for it in self.names}
         super().__init__(catalogue, fleet=fleet)
         self.processes |= dict.fromkeys(self.names, self.processes[WEB])
@@ -125,12 +130,33 @@ class Hosts(Site):
         )
 
     def _observe(self) -> list[Observation]:
-        seen = super()._observe()
+        servers = tuple(
+            ProxyServer(
+                proxy=PROXY,
+                name=f"shop/{it}",
+                address=f"192.0.2.{it[6:]}",
+                port=80,
+                weight=weight,
+                is_ready=True,
+            )
+            for it, weight in self.weights.items()
+        )
+        seen: list[Observation] = [
+            replace(it, report=replace(it.report, servers=servers))
+            if isinstance(it, ChecksObservation)
+            else it
+            for it in super()._observe()
+        ]
         for name, it in self._served.items():
             failed = it.failed + 2 * (name in self.erring)
             totals = replace(it, requests=it.requests + 4, failed=failed, internal_errors=failed)
             self._served[name] = totals
-            report = CheckReport(at_ms=self.now_ms, node=name[5:], traffic=(totals,))
+            node = name[5:]
+            own = SystemMap(
+                hosts=(Host(node, node, (f"192.0.2.{name[6:]}",)),),
+                services=(Service(name, listeners=(Listener(Address("", 80)),), node=node),),
+            )
+            report = CheckReport(at_ms=self.now_ms, node=node, traffic=(totals,), system_map=own)
             if name not in self.silent:
                 seen.append(ChecksObservation(self.now_ms, report))
         return seen

@@ -5,7 +5,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import survey
+from engine.agents.fixes.drains import DrainRemedy
 from engine.agents.fixes.instance_safety import plan_obstacle
+from engine.agents.fixes.remedy import IncidentView
 from engine.agents.verify.steps import CLEARANCE_MS
 from engine.agents.verify.verification import is_over
 from engine.changes.model import ChangeReadings
@@ -24,7 +26,8 @@ from engine.core.types import (
     UndoRequested,
 )
 from engine.incidents.views.blockers import blocking_reason
-from tests.cluster_harness import AGENTS, OPERATOR
+from engine.remediation.actuator.authorization import authorization_objection
+from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER
 from tests.unit.agents.checked_site import PROXY
 from tests.unit.agents.several_hosts import Hosts
 from tests.unit.remediation.actuator.fake_orchestrator import FIRST
@@ -174,3 +177,36 @@ def test_a_change_is_excused_only_by_an_unchanged_sibling_that_fails_alike(tmp_p
     assert is_excused()
     hosts.restart(sibling, "2")
     assert not is_excused()
+
+
+def test_a_failing_instance_is_drained_and_put_back_only_after_a_repair(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    harness, council, (bad, good) = hosts.harness, hosts.council, hosts.names
+    hosts.erring, hosts.weights = {bad}, {bad: 1, good: 0}
+    hosts.run(4)
+    harness.key = council.next_key(bad)
+    harness.open()
+    view = IncidentView(harness.incident, council, hosts.windows[0], None, hosts.now_ms)
+    assert not DrainRemedy().propose(hosts.plan().hypothesis, view)
+    hosts.weights[good] = 1
+    hosts.run(1)
+    harness.decide(hosts.plan(*DrainRemedy().propose(hosts.plan().hypothesis, view)))
+    harness.approve()
+    harness.certify()
+    harness.act()
+    hosts.erring, hosts.weights[bad] = set(), 0
+    hosts.run(60, step_s=4)
+    assert harness.status() is IncidentStatus.HANDED_OVER
+    hosts.restart(bad)
+    hosts.run(12)
+    assert harness.status() is IncidentStatus.UNDOING
+    assert not authorization_objection(
+        hosts.request(), [council.genesis], council.manifest, VERIFIER
+    )
+
+
+def test_a_sibling_that_is_out_of_rotation_replaces_no_instance(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    hosts.weights = dict(zip(hosts.names, (1, 0), strict=True))
+    hosts.run(1)
+    assert plan_obstacle(hosts.plan(), hosts.council, hosts.windows[0], hosts.now_ms)
