@@ -111,6 +111,7 @@ from engine.core.types import (
     SloProbeReported,
     SourceKind,
     StateDigestReported,
+    StepCleared,
     StepExecuted,
     StepFailureExplained,
     StepStarted,
@@ -136,6 +137,7 @@ from tests.cluster_harness import (
     RESOLUTION,
     STRANGER,
     ClusterHarness,
+    plan_of,
     restart,
     roll_back,
 )
@@ -279,6 +281,13 @@ class Row:
     state: Callable[[ClusterHarness], None]
     operation: Callable[[ClusterHarness, AuthorId], Operation]
     counts_from: tuple[AuthorId, ...]
+
+
+def is_rolling(harness: ClusterHarness) -> None:
+    is_apart(harness)
+    harness.open()
+    harness.decide(plan_of(*restart().actions, *restart("catalog").actions, service=PAYMENTS))
+    harness.certify()
 
 
 def certification(harness: ClusterHarness, author: AuthorId) -> Operation:
@@ -446,6 +455,9 @@ TABLE: dict[type[Operation], Row] = {
         is_proposed,
         lambda c, a: AttemptApproved(c.command(), CHECKOUT, 1, plan_digest(restart()), True),
         (OPERATOR,),
+    ),
+    StepCleared: Row(
+        is_rolling, lambda c, a: StepCleared(CHECKOUT, c.certificate_name, 0, False, 9), AGENTS
     ),
     StepStarted: Row(is_certified, lambda c, a: StepStarted(c.certificate_name, 0), (ACTUATOR,)),
     EvidenceSaved: Row(is_open_and_apart, evidence_saved, (ACTUATOR, NORTH)),

@@ -334,7 +334,7 @@ async def test_a_service_is_changed_only_through_the_executor_that_operators_con
     assert machine.actuator.another_fleet.is_set()
 
 
-async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
+async def test_a_plan_spanning_two_nodes_does_not_run_without_a_clearance(
     machine: Machine,
 ) -> None:
     harness = machine.harness
@@ -354,9 +354,7 @@ async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
     await machine.obey(ActionRequest(certify(harness, plan_of(*both, service=PAYMENTS))))
 
     assert not machine.shop.effects
-    (said,) = machine.council.said
-    assert isinstance(said, StepFailureExplained)
-    assert "several nodes" in said.why
+    assert not machine.council.said
 
 
 async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan_lifetime(
