@@ -39,6 +39,7 @@ from engine.consensus.state_machine.state import (
     IncidentLifecycleState,
     IncidentStatus,
 )
+from engine.core.codec import decode
 from engine.core.types import (
     SEVERITIES,
     Certificate,
@@ -49,10 +50,12 @@ from engine.core.types import (
     Repair,
     RevertChange,
     RollBack,
+    Signed,
     StepCleared,
     StepExecuted,
     StepFailureExplained,
     StepStarted,
+    Submission,
     UndoRequested,
     UndoStepExecuted,
 )
@@ -94,6 +97,9 @@ def apply_clearance(state: MachineState, operation: StepCleared) -> None:
     """Keep an agent's signed statement that the pending step may begin. The actuator needs it as proof."""
     incident = state.incident(operation.incident)
     if _is_pending(state, incident, operation):
+        known = state.clearances.get(incident.key, {}).get(state.author)
+        if known and operation in decode(decode(known, Signed).payload, Submission).operations:
+            raise OperationIgnored("this agent has already reported this")
         state.clearances.setdefault(incident.key, {})[state.author] = state.signed
         return
     # An instance that is healthy again is put back by the undo of its drain.
