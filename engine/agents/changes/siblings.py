@@ -1,16 +1,16 @@
 """Uses the instances that did not get a change as controls for the one that did. No I/O."""
 
-from engine.agents.fixes.instance_safety import (
-    RECENT_MS,
-    fails_requests,
-    is_healthy,
-    request_counts,
-)
 from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import Standing
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import ServiceName
 from engine.symptoms.change_suspects import SAME_RELEASE_MS
+from engine.symptoms.instance_health import (
+    RECENT_MS,
+    fails_requests,
+    is_healthy,
+    request_counts,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIN_CONTROL_REQUESTS = 10

@@ -6,7 +6,6 @@ from typing import TypeGuard
 from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
-from engine.agents.fixes.instance_safety import is_healthy
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
@@ -40,6 +39,7 @@ from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import deployed_together, judged_release
 from engine.symptoms.change_suspects import suspected as suspected_deployments
+from engine.symptoms.instance_health import is_healthy
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_LEAD_MS = 900_000

@@ -17,6 +17,7 @@ from engine.agents.fixes.selection import first_plan
 from engine.agents.past_attempts import exhausted_actions, rejected_actions
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.planning import is_repeated
 from engine.core.types import Hypothesis, RemediationPlan
 from engine.diagnosis.hypotheses import finding_hypothesis, hypotheses_of
 from engine.diagnosis.model import Wait, WaitReason
@@ -59,7 +60,8 @@ def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
 
 def _best_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     choice = _first_choice(view, stopwatch, now)
-    if choice.plan or choice.wait:
+    # The state machine ignores a second proposal of a fix that the actuator has refused.
+    if choice.wait or (choice.plan and not is_repeated(view.machine, view.incident, choice.plan)):
         return choice
     open_for_ms = stopwatch.open_for_ms(view.incident, now)
     if (plan := planning.plan(view, LAST_REMEDIES)) is None:

@@ -1,6 +1,5 @@
 """The remedy that drains a failing instance that nothing else repairs, and later puts it back. No I/O."""
 
-from engine.agents.fixes.instance_safety import RECENT_MS, fails_requests, is_healthy, is_up
 from engine.agents.fixes.remedy import IncidentView, Remedy, Screening
 from engine.consensus.cluster.catalogues import DRAIN_INSTANCE
 from engine.consensus.cluster.generic_actions import drain_action, instance_digest, parameter_of
@@ -14,6 +13,7 @@ from engine.core.types import (
     Repair,
     ServiceName,
 )
+from engine.symptoms.instance_health import RECENT_MS, fails_requests, is_healthy, is_up
 from engine.telemetry.sliding_window import SlidingWindow
 
 

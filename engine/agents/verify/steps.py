@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from engine.agents.fixes.drains import is_repaired, is_still_drained
-from engine.agents.fixes.instance_safety import fails_requests, is_last_healthy, is_up
+from engine.agents.fixes.instance_safety import is_last_healthy
 from engine.agents.fixes.remedy import is_on_hold
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.agents.timeouts import EXPIRY_MARGIN_MS
@@ -12,6 +12,7 @@ from engine.consensus.cluster.policy import SLOW_STEP_MS
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.rollouts import PendingStep, active_drains, draining_attempt
 from engine.core.types import IncidentStep, Operation, ServiceName, StepCleared, StepTimedOut
+from engine.symptoms.instance_health import fails_requests, is_up
 from engine.telemetry.sliding_window import SlidingWindow
 
 SETTLE_MS = 10_000

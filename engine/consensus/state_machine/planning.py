@@ -142,12 +142,19 @@ def require_not_repeated(
     docket: MachineState, incident: IncidentLifecycleState, plan: RemediationPlan
 ) -> None:
     """Reject a plan that repeats an action on the same process instance more often than the policy allows."""
+    if is_repeated(docket, incident, plan):
+        raise OperationIgnored(
+            "this action was already tried on this process instance in this incident"
+        )
+
+
+def is_repeated(
+    state: MachineState, incident: IncidentLifecycleState, plan: RemediationPlan
+) -> bool:
+    """Check whether ``plan`` would run an action more often in ``incident`` than the policy allows."""
     wanted = Counter(action_digest(action) for action in plan.actions)
-    for digest, times in wanted.items():
-        if incident.tried.get(digest, 0) + times > docket.rules.limits.repeats:
-            raise OperationIgnored(
-                "this action was already tried on this process instance in this incident"
-            )
+    limit = state.rules.limits.repeats
+    return any(incident.tried.get(it, 0) + times > limit for it, times in wanted.items())
 
 
 def action_digest(action: Repair) -> Digest:
