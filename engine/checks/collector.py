@@ -14,7 +14,7 @@ from engine.checks.model import (
 )
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
-from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
@@ -116,6 +116,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
     paths: tuple[PathProbe, ...] = ()
+    servers: tuple[ProxyServer, ...] = ()
 
 
 class Collector(ABC):

@@ -12,6 +12,7 @@ from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
 from engine.topology.model import Connection
 
@@ -42,3 +43,4 @@ def machine_collectors(
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs
+    yield from server_collectors(services)

@@ -7,7 +7,7 @@ import msgspec
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
-from engine.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
@@ -240,6 +240,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """When the last finished walk began. None if this machine runs no walks."""
     paths: tuple[PathProbe, ...] = ()
     """This machine's probes of the other machines."""
+    servers: tuple[ProxyServer, ...] = ()
 
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""

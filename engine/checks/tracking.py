@@ -23,7 +23,7 @@ from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
-from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ServiceSockets
+from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
 
@@ -57,6 +57,7 @@ class _CollectorState:
     chains: tuple[RequestChain, ...] = ()
     walked_ms: int | None = None
     paths: tuple[PathProbe, ...] = ()
+    servers: tuple[ProxyServer, ...] = ()
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
 
@@ -99,6 +100,7 @@ class ReportBuilder:
         state.sites, state.externals = result.sites, result.externals
         state.chains = tuple(replace(it, lines=_limited(it.lines)) for it in result.chains)
         state.walked_ms, state.paths = result.walked_ms, result.paths
+        state.servers = result.servers[:MAX_READINGS]
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         state.role = result.role or state.role
@@ -147,6 +149,7 @@ class ReportBuilder:
             roles=tuple(it.role for it in self._states.values() if it.role is not None),
             failed=tuple(reading for it in working for reading in it.failed),
             sockets=tuple(reading for it in working for reading in it.sockets),
+            servers=tuple(server for it in working for server in it.servers),
             system_map=self.system_map,
             sites=tuple(site for it in working for site in it.sites),
             externals=tuple(external for it in working for external in it.externals),

@@ -12,8 +12,10 @@ import msgspec
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
+from engine.consensus.cluster.epoch_config import has_weak_quorum
 from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.core.codec import NO_DIGEST
@@ -25,6 +27,7 @@ from engine.core.types import (
     IncidentWorsened,
     Policy,
     Repair,
+    StepCleared,
     UndoRequested,
 )
 from engine.remediation.actuator.approvals import (
@@ -48,6 +51,8 @@ class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Encoded ``Signed`` submissions: ``IncidentWorsened`` from f+1 agents, or one operator's request."""
     approval: bytes | msgspec.UnsetType = msgspec.UNSET
     """The encoded ``Signed`` submission with the approval that the certificate cites. From format 5 on."""
+    clearances: tuple[bytes, ...] | msgspec.UnsetType = msgspec.UNSET
+    """Encoded ``Signed`` submissions with ``StepCleared``, for a plan that runs host by host."""
 
 
 class ExecutionConditions(msgspec.Struct, frozen=True):
@@ -72,6 +77,11 @@ class ExecutionConditions(msgspec.Struct, frozen=True):
     """Whether an operator requested this undo."""
     extension_ms: int = 0
     """How long after its expiry the plan may continue, because an earlier step of it was slow."""
+    is_continued: bool = False
+    """Whether the agents have just cleared this step of an undo, or a later step of a plan.
+
+    The clearance then replaces the time limits, and the steps before it ran on other nodes.
+    """
 
 
 def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
@@ -81,6 +91,26 @@ def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
     digest = certificate_digest(order.certificate.body)
     actions = plan.undo if undo else plan.actions
     return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
+
+
+def cleared_step(
+    order: ActionRequest, epochs: Sequence[Genesis], verifier: Verifier, now_ms: int
+) -> int | None:
+    """Return the step of a request that f+1 agents allow to begin at ``now_ms``, or None."""
+    newest, signers = epochs[-1], dict[int, set[AuthorId]]()
+    wanted = (certificate_digest(order.certificate.body), bool(order.undo_orders))
+    for raw in (order.clearances or ())[: newest.n]:
+        submission = verified_submission(raw, epochs, verifier)
+        if submission is None or submission.author not in newest.agent_keys():
+            continue
+        for it in submission.operations:
+            if (
+                isinstance(it, StepCleared)
+                and (it.certificate, it.undo) == wanted
+                and now_ms < it.not_after_ms
+            ):
+                signers.setdefault(it.step, set()).add(submission.author)
+    return max((step for step, it in signers.items() if has_weak_quorum(it, newest)), default=None)
 
 
 def undone_steps(certificate: Certificate) -> list[ActionKey]:
@@ -136,13 +166,18 @@ def execution_objection(
     if conditions.recent_actions >= most:
         return f"too many actions in ten minutes: the policy allows {most}"
     if order.undo_orders:
+        if _only_drains(order):  # An instance is put back whenever, and however, it was repaired.
+            conditions = msgspec.structs.replace(conditions, changed_since=False, is_continued=True)
         return _undo_timing_objection(rules, conditions)
     body = order.certificate.body
     if conditions.undo_begun:
         return "the plan is being undone or was undone"
     if body.attempt < conditions.newest_attempt:
         return "a later attempt for this incident has already run"
-    if conditions.now_ms >= body.not_after_ms + conditions.extension_ms:
+    if (
+        conditions.now_ms >= body.not_after_ms + conditions.extension_ms
+        and not conditions.is_continued
+    ):
         return PLAN_EXPIRED
     mode = mode or rules.automation.mode(order.certificate.plan.risk)
     if mode is Policy.OBSERVE:
@@ -154,13 +189,18 @@ def execution_objection(
     return ""
 
 
+def _only_drains(order: ActionRequest) -> bool:
+    return all(map(is_drain, order.certificate.plan.actions))
+
+
 def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str:
     if conditions.begun_ms is None:
         return "no step of the plan has run, so there is nothing to undo"
     if conditions.changed_since:
         return "a newer action has run on the same service"
     # f faulty agents could hold back one honest agent's statement and add their own much later.
-    if not conditions.by_operator and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
+    is_current = conditions.by_operator or conditions.is_continued
+    if not is_current and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
         return "the agents' time limit for an undo has passed; an operator can still request it"
     return ""
 
@@ -207,6 +247,8 @@ def _undo_signers(
             match operation:
                 case IncidentWorsened() if author in agents:
                     fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
+                case StepCleared(undo=True) if author in agents and _only_drains(order):
+                    fits = operation.certificate == certificate_digest(body)
                 case UndoRequested() if author in genesis.operators and is_responder(
                     author, genesis
                 ):

@@ -102,6 +102,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The main directory of each site or location, without those of aliases."""
     named_servers: tuple[tuple[str, Address], ...] = ()
     """The servers that the proxy's log names instead of their addresses, as ``BACKEND/SERVER``."""
+    admin_socket: str = ""
+    """The path of HAProxy's runtime socket with the level admin."""
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:

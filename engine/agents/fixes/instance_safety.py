@@ -1,0 +1,70 @@
+"""Keeps the last healthy instance of a service running, by one agent's readings. No I/O."""
+
+from engine.consensus.cluster.generic_actions import is_exhausted_restart
+from engine.consensus.cluster.instances import label_of, siblings_of
+from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, unrunnable_reason
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.attributes import agreed_attribute
+from engine.core.types import (
+    RedeployRelease,
+    RemediationPlan,
+    Repair,
+    RestartService,
+    RevertChange,
+    RollBack,
+)
+from engine.symptoms.instance_health import is_healthy
+from engine.telemetry.sliding_window import SlidingWindow
+
+OBSTACLE = "plan-obstacle"
+"""The attribute that says why the agents propose no plan: the attempt, followed by ``obstacle_ids``."""
+_SEVERAL_NODES, _LAST_HEALTHY = "several-nodes", "last-healthy"
+
+
+def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether ``action`` would interrupt an instance that is the only healthy one of several.
+
+    If all instances fail, none is protected. An instance that is out of rotation replaces no other.
+    """
+    interrupts = isinstance(
+        action, RestartService | RollBack | RedeployRelease | RevertChange
+    ) or is_exhausted_restart(action)
+    siblings = siblings_of(window.manifest, action.service)
+    if not (interrupts and siblings and is_healthy(window, action.service, now_ms)):
+        return False
+    servers = window.checks.proxy_servers(window.manifest, now_ms)
+    serving = {name for it, name in servers.items() if it.is_in_rotation}
+    idle = set(servers.values()) - serving
+    return action.service not in idle and not any(
+        it not in idle and is_healthy(window, it, now_ms) for it in siblings
+    )
+
+
+def plan_obstacle(
+    plan: RemediationPlan, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+) -> str:
+    """Return why ``plan`` cannot or must not begin, or "". Its later steps are checked in their turn."""
+    is_blocked = unrunnable_reason(plan, machine.manifest, machine.law.catalogue) or (
+        is_last_healthy(plan.actions[0], window, now_ms)
+    )
+    return _describe(obstacle_ids(plan, machine), machine) if is_blocked else ""
+
+
+def obstacle_ids(plan: RemediationPlan, machine: IncidentStateMachine) -> tuple[str, ...]:
+    """Return the obstacle of a plan that has one, as the ledger stores it."""
+    if unrunnable_reason(plan, machine.manifest, machine.law.catalogue):
+        return (_SEVERAL_NODES,)
+    return (_LAST_HEALTHY, plan.actions[0].service)
+
+
+def agreed_obstacle(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
+    """Return why the agents have withheld their plan in the current attempt, or ""."""
+    value = agreed_attribute(machine, incident.key, OBSTACLE)
+    return _describe(value[1:], machine) if value[:1] == (str(incident.attempt.number),) else ""
+
+
+def _describe(ids: tuple[str, ...], machine: IncidentStateMachine) -> str:
+    if len(ids) == 2 and ids[0] == _LAST_HEALTHY:
+        label = label_of(machine.manifest, ids[1])
+        return f"the fix would interrupt {label}, which is the last healthy instance"
+    return SPANS_SEVERAL_NODES if ids == (_SEVERAL_NODES,) else ""
