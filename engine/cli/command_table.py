@@ -349,6 +349,12 @@ COMMANDS = (
         "add_call_arguments",
     ),
     Command(
+        "fleet diff",
+        "show how the instances of a service differ in release, variables, files and packages",
+        "engine.cli.fleet_diff",
+        ("fleet diff shop", "fleet diff shop@app1 --json"),
+    ),
+    Command(
         "policy show",
         "show the active policy: which fixes run automatically and which require approval",
         "engine.cli.policy",

@@ -1,17 +1,42 @@
 """Reads an engine's current UI state, for CLI commands."""
 
 import asyncio
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager, suppress
 
 from engine.stream.connection import LinkEvent, ReconnectPending, StateReceived
+from engine.stream.link import StreamLink
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
 
-__all__ = ["read_state"]
+__all__ = ["connected_link", "read_state"]
 
 TIMEOUT_S = 5.0
+
+
+@asynccontextmanager
+async def connected_link(
+    engine: EngineLocator | RemoteEngine,
+) -> AsyncGenerator[tuple[StreamLink, ScreenState]]:
+    """Yield a link for queries, with the first state that it has received.
+
+    Raises:
+        TimeoutError: The engine has sent no state.
+    """
+    first: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
+
+    def take(event: LinkEvent) -> None:
+        if isinstance(event, StateReceived) and event.snapshot.state.swarm and not first.done():
+            first.set_result(event.snapshot.state)
+
+    link = engine.link(take)
+    following = asyncio.create_task(link.run())
+    try:
+        yield link, await asyncio.wait_for(first, TIMEOUT_S)
+    finally:
+        following.cancel()
+        await asyncio.wait([following])
 
 
 async def read_state(

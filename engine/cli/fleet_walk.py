@@ -1,6 +1,5 @@
 """Lets ``inspect`` continue its walks on other nodes, if this machine belongs to a swarm."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -8,13 +7,13 @@ from functools import partial
 import msgspec
 
 from engine.cli import CommandError
+from engine.cli.engine_state import connected_link
 from engine.cli.node_selection import local_node_links
 from engine.consensus.cluster.instances import ENGINE_NODE
 from engine.core.codec import Malformed
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.query_protocol import HopRequest
 from engine.server.walk_crossing import continue_walk
-from engine.stream.connection import LinkEvent, StateReceived
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.queries import HopQuery, QueryFailed
@@ -22,7 +21,7 @@ from engine.walk.model import Step, StepResult, Walk
 
 __all__ = ["FleetWalker", "find_fleet_walker"]
 
-CONNECT_TIMEOUT_S, HOP_TIMEOUT_S = 5.0, 30.0
+HOP_TIMEOUT_S = 30.0
 
 
 class FleetWalker:
@@ -84,17 +83,5 @@ async def _ask_as_node(link: EngineLink, query: HopQuery) -> str:
 
 
 async def _ask_local_engine(engine: EngineLocator, query: HopQuery) -> str:
-    connected = asyncio.Event()
-
-    def take(event: LinkEvent) -> None:
-        if isinstance(event, StateReceived):
-            connected.set()
-
-    link = engine.link(take)
-    following = asyncio.create_task(link.run())
-    try:
-        await asyncio.wait_for(connected.wait(), CONNECT_TIMEOUT_S)
+    async with connected_link(engine) as (link, _):
         return (await link.queries.diagnose(query)).walks
-    finally:
-        following.cancel()
-        await asyncio.wait([following])

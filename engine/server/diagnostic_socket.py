@@ -25,6 +25,7 @@ from engine.server.evidence_recorder import EvidenceRecorder
 from engine.stream.queries import (
     Diagnostics,
     HopQuery,
+    InventoryQuery,
     KubernetesQuery,
     QueryFailed,
     RequestsQuery,
@@ -48,7 +49,13 @@ MAX_LINES = 400
 MAX_LINE_CHARS = 600
 
 ActuatorQuery = (
-    SnapshotQuery | KubernetesQuery | RequestsQuery | SessionsQuery | WalkQuery | HopQuery
+    SnapshotQuery
+    | KubernetesQuery
+    | RequestsQuery
+    | SessionsQuery
+    | WalkQuery
+    | HopQuery
+    | InventoryQuery
 )
 
 log = structlog.get_logger()
@@ -100,6 +107,8 @@ class MachineReader:
 
     async def answer(self, query: ActuatorQuery) -> Diagnostics:
         """Return the answer to ``query``, or raise ``QueryFailed``."""
+        if isinstance(query, InventoryQuery):  # It reads only memory, so it needs no turn.
+            return await self._evidence.changes.inventory(query.service)
         async with self._turn:
             if isinstance(query, SnapshotQuery):
                 found = await self._snapshot(query)

@@ -94,6 +94,7 @@ from engine.server.first_operator import FirstOperator
 from engine.server.fleet_queries import FleetQueries
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
+from engine.server.instance_comparer import InstanceComparer
 from engine.server.investigation_queue import InvestigationQueue
 from engine.server.live_diagnostics import LiveDiagnostics
 from engine.server.live_telemetry import LiveTelemetrySources
@@ -296,6 +297,10 @@ class Engine:
             *(diagnostics.answer, clock),
         )
         self._back_channel.answer_node = fleet.answer_node
+        self._comparer = InstanceComparer(
+            self._council, lambda: self._shown.services, fleet.diagnose, clock
+        )
+        self._change_views.comparisons = self._comparer.texts
         self._queries = EngineQueries(
             *(paths.engine_ledger, self._council, self._projection, self._window, self._screen),
             *(clock, fleet.diagnose, fleet.log),
@@ -352,6 +357,7 @@ class Engine:
                 tasks.create_task(self._investigations.run())
                 tasks.create_task(self._evidence.run(self._bus))
                 tasks.create_task(self._changes.run(self._bus))
+                tasks.create_task(self._comparer.run())
                 tasks.create_task(self._heed_answers())
                 if self._deployer is not None:
                     tasks.create_task(self._deployer.run())

@@ -31,6 +31,7 @@ from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import EvidenceSaved, IncidentKey, Repair
 from engine.remediation.actuator.actuator import EVIDENCE_TIMEOUT_S, Reporter
+from engine.server.change_delivery import ChangeSender
 from engine.telemetry.log_redaction import redact_example
 
 REQUEST_SUBJECT = "snapshots.engine"
@@ -87,6 +88,8 @@ class EvidenceRecorder:
         self.machine: MachineView | None = None
         """None while the direct checks are off. No snapshots are taken then."""
         self.node = ""
+        self.changes = ChangeSender()
+        """The access to the machine's recorded parts, for queries."""
 
     async def before_action(self, incident: str, action: Repair) -> None:
         """Take a snapshot before ``action`` runs. This never fails, and ends within the time limit."""

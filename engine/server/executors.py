@@ -144,6 +144,8 @@ async def _open_general(
     fleet: Manifest | None,
     monitor: MachineMonitor,
 ) -> AsyncGenerator[RoutingExecutor]:
+    if evidence is not None and changes is not None:
+        evidence.changes = changes
     executors: dict[str, ProcessExecutor] = {}
     aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
     if aws:

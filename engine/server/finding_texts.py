@@ -18,6 +18,7 @@ from engine.summary.findings import (
     ledger_findings,
     reported_finding,
 )
+from engine.summary.names import labelled_finding
 from engine.telemetry.check_results import MAX_NODES
 
 SAVE_INTERVAL_MS = 5_000
@@ -68,7 +69,7 @@ class FindingTexts:
         """Record the newest texts of ``findings``, each with the node that it is about."""
         for node, finding in findings:
             if finding.severity > FindingSeverity.INFO:
-                shown = reported_finding(finding, node)
+                shown = labelled_finding(self._council.manifest, reported_finding(finding, node))
                 self.newest.pop(shown.id, None)
                 self.newest[shown.id] = shown
         for key in list(self.newest)[:-MAX_RECENT]:

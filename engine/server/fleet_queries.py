@@ -26,6 +26,7 @@ from engine.stream.queries import (
     DiagnosticQuery,
     Diagnostics,
     HopQuery,
+    InventoryQuery,
     LogPage,
     LogQuery,
     QueryFailed,
@@ -80,7 +81,9 @@ class FleetQueries:
                 return Diagnostics(walks=msgspec.json.encode(await self._hop(query)).decode())
             case WalkQuery():
                 return await self._walk(query)
-            case SnapshotQuery(incident="") | RequestsQuery() | SessionsQuery() if query.service:
+            case (
+                SnapshotQuery(incident="") | RequestsQuery() | SessionsQuery() | InventoryQuery()
+            ) if query.service:
                 spec = self._machine.manifest.spec(query.service)
                 return await self._ask(spec.place if spec else "", query)
             case RequestsQuery() | SessionsQuery():
@@ -125,7 +128,9 @@ class FleetQueries:
         return tuple(it.name for it in fleet.service if it.place == node and it.name in named)
 
     async def _ask(
-        self, node: str, query: SnapshotQuery | RequestsQuery | SessionsQuery | HopQuery
+        self,
+        node: str,
+        query: SnapshotQuery | RequestsQuery | SessionsQuery | HopQuery | InventoryQuery,
     ) -> Diagnostics:
         if not node:
             return await self._local(query)

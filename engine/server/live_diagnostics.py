@@ -19,6 +19,7 @@ from engine.stream.queries import (
     DiagnosticQuery,
     Diagnostics,
     HopQuery,
+    InventoryQuery,
     KubernetesQuery,
     LogPatternsQuery,
     MetricsQuery,
@@ -89,6 +90,7 @@ class LiveDiagnostics:
                 | SessionsQuery()
                 | WalkQuery()
                 | HopQuery()
+                | InventoryQuery()
             ):
                 return await query_actuator(self._paths.diagnostics_socket, query)
             case PromqlQuery():

@@ -139,6 +139,12 @@ class HopQuery(StreamQuery, frozen=True, tag="hop"):
     is_timeout: bool = False
 
 
+class InventoryQuery(StreamQuery, frozen=True, tag="inventory"):
+    """Asks for ``Diagnostics`` with a service's release, variables, files and packages, without secrets."""
+
+    service: str
+
+
 class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):
     """Asks for ``Diagnostics`` with the processes and stacks in a snapshot of evidence."""
 
@@ -304,6 +310,7 @@ DiagnosticQuery = (
     | SessionsQuery
     | WalkQuery
     | HopQuery
+    | InventoryQuery
 )
 Query = (
     ServiceQuery
@@ -317,14 +324,14 @@ Query = (
 QUERY_KINDS = (
     *("service", "log", "changes", "change", "history", "incident"),
     *("status", "checks", "log-patterns", "metrics", "traces", "snapshot", "kubernetes", "promql"),
-    *("requests", "sessions", "walk", "hop"),
+    *("requests", "sessions", "walk", "hop", "inventory"),
 )
 
 
 def reads_monitored_system(query: Query) -> bool:
     """Check whether ``query`` returns what the engine or the actuator reads live with its credentials."""
     match query:
-        case HopQuery():
+        case HopQuery() | InventoryQuery():
             return True
         case ChecksQuery():
             return query.run_now

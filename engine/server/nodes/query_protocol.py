@@ -16,6 +16,7 @@ from engine.core.types import AuthorId, Digest, Signed
 from engine.stream.queries import (
     Diagnostics,
     HopQuery,
+    InventoryQuery,
     LogPage,
     LogQuery,
     QueryFailed,
@@ -32,7 +33,7 @@ MAX_PENDING = 8
 MAX_PACKED_BYTES = MAX_COMMAND_BYTES - 2_048
 MAX_UNPACKED_BYTES = 1 << 19
 
-NodeQuery = LogQuery | SnapshotQuery | RequestsQuery | SessionsQuery | HopQuery
+NodeQuery = LogQuery | SnapshotQuery | RequestsQuery | SessionsQuery | HopQuery | InventoryQuery
 _Result = TypeVar("_Result", LogPage, Diagnostics)
 
 
