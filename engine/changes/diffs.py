@@ -54,7 +54,7 @@ def masked_diff(old: Part | None, new: Part | None, redact: Redactor) -> str:
         shown += (f"-({file_access(old)})", f"+({file_access(new)})")
     if old and new and old.content == new.content:
         return "\n".join(shown)
-    before, after = _lines(old), _lines(new)
+    before, after = showable_lines(old), showable_lines(new)
     if before is None or after is None:
         return "\n".join((*shown, NOT_SHOWN))
     masker, size = LineMasker(part, (before, after), redact), 0
@@ -126,7 +126,7 @@ def _host_summary(old: Part | None, new: Part | None, name: str, diff: str) -> s
     )
 
 
-def _lines(part: Part | None) -> list[str] | None:
+def showable_lines(part: Part | None) -> list[str] | None:
     """Return the lines of a part, or None if a diff may not show them."""
     if part is None:
         return []

@@ -9,10 +9,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from engine.changes.machine.subjects import HOST
 from engine.changes.model import Change
 from engine.core.codec import digest_of, encode
 from engine.core.interfaces import Bus
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import Digest
+from engine.stream.queries import Diagnostics, QueryFailed
 
 if TYPE_CHECKING:
     from engine.changes.runner import ChangeRecorder
@@ -54,6 +57,23 @@ class ChangeSender:
         self.node = node
         self.recorder: ChangeRecorder | None = None
         """Set while the machine's changes are recorded."""
+        self._listing = asyncio.Lock()
+
+    async def inventory(self, service: str) -> Diagnostics:
+        """Return the answer to an ``InventoryQuery``.
+
+        Raises:
+            QueryFailed: No part of the service is known.
+        """
+        from engine.changes.inventory import as_answer, list_items
+        from engine.telemetry.log_redaction import redact_configuration
+
+        known = self.recorder.stored.tracker.known() if self.recorder is not None else {}
+        parts = [it for it in known.values() if it.service == service != HOST]
+        if not parts:
+            raise QueryFailed("the changes of this service are not recorded")
+        async with self._listing:
+            return as_answer(await run_in_daemon_thread(list_items, parts, redact_configuration))
 
     async def run(self, bus: Bus, author: str) -> None:
         """Send the undelivered changes and apply the engine's messages, until cancelled."""

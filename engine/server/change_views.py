@@ -25,6 +25,7 @@ from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
 from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders
 from engine.summary.model import IncidentSummary  # noqa: TC001
+from engine.summary.names import shared_name
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.redaction import redact
 
@@ -50,10 +51,13 @@ class ChangeViews:
         self._source = source
         self._machine = machine
         self._reports = reports
+        self._fleet = machine.manifest
         self._converted: Sequence[JudgedChange] = ()
         self._shown: tuple[ShownChange, ...] = ()
         self.summaries: Mapping[str, IncidentSummary] = {}
         """The newest summary of each incident, by key."""
+        self.comparisons: Callable[[], dict[tuple[str, str], str]] = dict
+        """Returns the value of ``ChangeHistory.comparisons``."""
 
     @property
     def recent(self) -> Sequence[ShownChange]:
@@ -63,10 +67,13 @@ class ChangeViews:
     def history(self, now_ms: int) -> ChangeHistory | None:
         """Return the recent changes with a few lines of their diffs, or None if none were ever reported."""
         recent, (since_ms, unreadable) = self._source.recent, self._source.coverage
-        if recent is not self._converted:
-            shown = map(shown_change, recent)
-            self._shown = tuple(replace(it, diff=diff_excerpt(it.diff)) for it in shown)
-            self._converted = recent
+        fleet = self._machine.manifest
+        if recent is not self._converted or fleet is not self._fleet:
+            self._shown = tuple(
+                replace(it, diff=diff_excerpt(it.diff), shared_name=shared_name(fleet, it.service))
+                for it in map(shown_change, recent)
+            )
+            self._converted, self._fleet = recent, fleet
         if not since_ms and not recent:
             return None
         if len(recent) >= MAX_RECENT:  # Nothing can be said about the time before the oldest.
@@ -80,6 +87,7 @@ class ChangeViews:
             changes=self._shown,
             observed_ms={it.service: max(since_ms, it.since_ms) for it in states},
             unreadable=unreadable,
+            comparisons=self.comparisons(),
             compared={it.service: it.compared for it in states},
             host_compared={it.node: it.compared for it in reports.current_reports(now_ms)},
         )

@@ -74,6 +74,15 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     owner: ShownOwner | None = None
     diff: str = ""
     """A unified diff with masked secrets. An LLM receives it only through the investigation tools."""
+    shared_name: str = ""
+    """The name that the service shares with its instances on other nodes, if it has any."""
+
+    @property
+    def label(self) -> str:
+        """The service's name for people, such as ``shop on app1``."""
+        return (
+            f"{self.shared_name} on {self.node or 'engine'}" if self.shared_name else self.service
+        )
 
     @property
     def short_id(self) -> str:
@@ -108,6 +117,8 @@ class ChangeHistory(msgspec.Struct, frozen=True, kw_only=True):
     """By service, the kinds of change that are observed."""
     host_compared: dict[str, dict[str, int]] = {}
     """By node, the subjects of the machine that are observed, each with since when."""
+    comparisons: dict[tuple[str, str], str] = {}
+    """By open incident and instance, how the instance differs from a healthy one."""
 
 
 class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,3 +140,5 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
     """What a person must still correct for the incident's undo to last, such as a Compose file."""
     compared: tuple[str, ...] = ()
     """If no change is listed, what was compared during ``quiet_ms``, such as ``firewall rules``."""
+    comparison: str = ""
+    """How the instance that has the cause differs from a healthy one. Empty if there is none."""

@@ -1,5 +1,6 @@
 """The form in which notifications, UI clients and JSON output present a check's finding. No I/O."""
 
+import re
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -43,12 +44,18 @@ class ShownFinding(msgspec.Struct, frozen=True):
     @property
     def statement(self) -> str:
         """The summary without a final full stop, followed by the node if it is another machine."""
-        return statement_of(self.summary, "" if self.check in _NAME_THEIR_HOSTS else self.node)
+        node = "" if self.check in _NAME_THEIR_HOSTS else self.node
+        return statement_of(self.summary, node, self.service)
 
 
-def statement_of(summary: str, node: str) -> str:
-    """Return a finding's ``summary`` without a final full stop, followed by its ``node`` if any."""
-    return summary.rstrip(".") + (f" (on node {node})" if node else "")
+def statement_of(summary: str, node: str, service: str = "") -> str:
+    """Return a finding's ``summary`` without a final full stop, followed by its ``node`` if any.
+
+    The node is left out if the summary has it in the label of ``service``.
+    """
+    label = re.escape(f"{service.removesuffix(f'-{node}')} on {node}")
+    is_named = not node or (service and re.search(rf"{label}(?![\w-])", summary))
+    return summary.rstrip(".") + ("" if is_named else f" (on node {node})")
 
 
 FindingsByIncident = Mapping[str, Sequence[ShownFinding]]

@@ -69,6 +69,20 @@ class ServiceRow(StreamRow, frozen=True):
     """The node on which the service runs. Empty for the engine's own node."""
     counts_requests: bool = False
     """Whether requests are counted now. If not, a ``rate`` of 0 means that there is no data."""
+    service: str = ""
+    """The name that the service shares with its instances on other nodes. Empty if it has none."""
+    role: str = ""
+    """``primary``, ``replica`` or ``pooler``, as last read. Empty for another service."""
+
+    @property
+    def node(self) -> str:
+        """The key of the service's host in ``ScreenState.nodes``."""
+        return self.place or NodeRole.ENGINE.value
+
+    @property
+    def label(self) -> str:
+        """The name for people, such as ``shop on app1``."""
+        return f"{self.service} on {self.node}" if self.service else self.name
 
 
 class LinkRow(StreamRow, frozen=True):
@@ -429,7 +443,7 @@ class WarningRow(StreamRow, frozen=True):
     @property
     def statement(self) -> str:
         """The summary without a final full stop, followed by the node if it is another machine."""
-        return statement_of(self.summary, self.node)
+        return statement_of(self.summary, self.node, self.service)
 
 
 class ChangeRow(StreamRow, frozen=True):

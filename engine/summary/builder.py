@@ -51,6 +51,7 @@ from engine.summary.model import (
     SuspectedCause,
     UserImpact,
 )
+from engine.summary.names import label, labelled_anomaly
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
 from engine.symptoms.call_graph import with_dependencies
@@ -156,11 +157,12 @@ def build_summary(
         incident=incident.key,
         status=incident.status,
         subject=incident.subject,
+        subject_label=_instance_label(council, incident.subject),
         is_over=is_over,
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
         felt=felt,
-        signs=tuple(describe_anomaly(it, over=is_over) for it in signs)
+        signs=tuple(describe_anomaly(labelled_anomaly(council, it), over=is_over) for it in signs)
         or _slowness(incident, over=is_over),
         alerts=seen.alerts,
         suspects=tuple(with_recorded_exit(it, council, noticed_ms) for it in suspects),
@@ -191,6 +193,10 @@ def build_summary(
         and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED),
         action_result=manual_action_result(incident, council) if council is not None else "",
     )
+
+
+def _instance_label(machine: IncidentStateMachine | None, entry: str) -> str:
+    return "" if (name := label(machine, entry)) == entry else name
 
 
 def _is_other_site(finding: ShownFinding, blamed: str, manifest: Manifest) -> bool:
@@ -324,7 +330,9 @@ def confirmed_cause(
     cause = incident_cause(council, incident) if council is not None else None
     if cause is None or cause.status is not CauseStatus.CONFIRMED or cause.fault is None:
         return None
-    found = SuspectedCause(cause.service, cause.fault, 1_000)
+    found = SuspectedCause(
+        cause.service, cause.fault, 1_000, label=_instance_label(council, cause.service)
+    )
     if cause.hypothesis is not None:
         found = describe_hypothesis(cause.hypothesis, council, reads)
     found = replace(found, kind=cause.fault, is_sure=True, is_confirmed=True)
@@ -369,6 +377,7 @@ def describe_hypothesis(
     spec = council.manifest.spec(it.service) if council is not None else None
     return SuspectedCause(
         service=it.service,
+        label=_instance_label(council, it.service),
         kind=it.kind,
         permille=it.probability_permille,
         is_sure=_is_sure(it, council),

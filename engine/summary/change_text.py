@@ -122,6 +122,7 @@ def for_llm(found: WhatChanged) -> WhatChanged:
         others=tuple(map(without_texts, found.others)),
         unseen=("Some changes cannot be seen.",) if found.unseen else (),
         reminders=(SOURCE_REMINDER,) if found.reminders else (),
+        comparison="",
     )
 
 
@@ -146,8 +147,10 @@ def as_one_change(edit: Sequence[ShownChange]) -> ShownChange:
     """Return the change of a shared edit that has the worst verdict, named after all of its services."""
     order = (ChangeVerdict.UNHEALTHY, PENDING, ChangeVerdict.INCONCLUSIVE, ChangeVerdict.HEALTHY)
     worst = min(edit, key=lambda it: order.index(it.verdict))
-    services = dict.fromkeys(it.service for it in (worst, *edit))
-    return replace(worst, service=", ".join(services))
+    if not edit[1:]:
+        return worst
+    services = dict.fromkeys(it.label for it in (worst, *edit))
+    return replace(worst, service=", ".join(services), shared_name="")
 
 
 def change_statement(change: ShownChange) -> str:
@@ -164,7 +167,7 @@ def change_statement(change: ShownChange) -> str:
 
 def change_subject(change: ShownChange) -> str:
     """Return the service of a change, or its machine if the change is one of the host."""
-    return f"host {change.node}".rstrip() if change.service == HOST else change.service
+    return f"host {change.node}".rstrip() if change.service == HOST else change.label
 
 
 def verdict_label(change: ShownChange) -> str:

@@ -30,6 +30,7 @@ from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.changes import UNHEALTHY_CHECK
 from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
 from engine.stream.state import WarningRow
+from engine.summary.names import labelled_finding
 from engine.summary.phrases import is_finding_anomaly
 from engine.telemetry.check_results import TRAFFIC_PREFIX
 
@@ -196,7 +197,8 @@ def findings_of(
     """
     recorded = ledger_findings(incident, council) if council is not None else ()
     found = {it.id: it for it in map(registry_finding, recorded)} | {it.id: it for it in texts}
-    return tuple(it for it in found.values() if not is_failover(it))[:MAX_FINDINGS_PER_INCIDENT]
+    kept = tuple(it for it in found.values() if not is_failover(it))[:MAX_FINDINGS_PER_INCIDENT]
+    return kept if council is None else tuple(labelled_finding(council.manifest, it) for it in kept)
 
 
 def is_failover(finding: ShownFinding) -> bool:

@@ -42,6 +42,7 @@ MAX_QUOTED_NOTES = 2
 MAX_SITES_NAMED = 3
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
+COMPARISON_LABEL = "Comparison"
 _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
@@ -111,9 +112,9 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     if cause.finding is not None:
         return cause.finding.statement
     if cause.is_requested_undo:
-        return f"an operator requested the undo of a change of {cause.service}"
+        return f"an operator requested the undo of a change of {cause.name}"
     if cause.complaint_kind == CitationKind.STOP:
-        return f"{cause.service} was stopped and not started again"
+        return f"{cause.name} was stopped and not started again"
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
@@ -127,7 +128,7 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
             "",
         )
     version = f" ({release})" if release and cause.kind is FaultKind.BAD_DEPLOY else ""
-    text = in_tense(phrase, over=over).format(f"{cause.service}{version}")
+    text = in_tense(phrase, over=over).format(f"{cause.name}{version}")
     return f"{text}: {cause.complaint}" if cause.complaint else text
 
 
@@ -160,7 +161,7 @@ def _assumed_symptom(account: IncidentSummary) -> str:
     """Describe an incident of which only the affected service is known."""
     if account.subject == EXTERNAL_CALLER:
         return describe_failure(account.subject, over=account.is_over)
-    return f"{account.subject} {'was' if account.is_over else 'is'} unhealthy"
+    return f"{account.subject_name} {'was' if account.is_over else 'is'} unhealthy"
 
 
 def describe_alerts(alerts: Sequence[ExternalAlert], *, over: bool) -> str:
@@ -606,6 +607,11 @@ def describe_change_coverage(account: IncidentSummary) -> list[str]:
     return [f"{nothing} in the {span} before the incident.", *sentences]
 
 
+def describe_instance_comparison(account: IncidentSummary) -> str:
+    """Return how the instance that has the cause differs from a healthy one, or ""."""
+    return account.what_changed.comparison if account.what_changed is not None else ""
+
+
 def describe_what_changed(
     account: IncidentSummary,
     at: Callable[[int], str] | None = None,
@@ -625,6 +631,7 @@ def describe_what_changed(
     coverage = " ".join(describe_change_coverage(account))
     rows = (
         (BLAMED_LABEL, listed(is_blamed=True)),
+        (COMPARISON_LABEL, describe_instance_comparison(account)),
         (CHANGES_LABEL, ". ".join(filter(None, (others, coverage)))),
     )
     return [(label, text) for label, text in rows if text]

@@ -86,6 +86,13 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """The object of that finding, such as ``Secret orders-key``."""
     exit_kind: ExitKind | None = None
     """How the service went down, if ``kind`` is a crash and that is known. It affects only the wording."""
+    label: str = ""
+    """The name of an instance for people, such as ``shop on app1``. Empty for another service."""
+
+    @property
+    def name(self) -> str:
+        """The service's name for people."""
+        return self.label or self.service
 
 
 class ExternalAlert(SummaryStruct, frozen=True):
@@ -240,6 +247,13 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The incident's sites that the engine sees down, until the agents cite one in ``findings``."""
     failover: tuple[ShownFinding, ...] = ()
     """The findings of the replicas that an operator could promote."""
+    subject_label: str = ""
+    """If the subject is an instance, its name for people."""
+
+    @property
+    def subject_name(self) -> str:
+        """The subject's name for people."""
+        return self.subject_label or self.subject
 
     @property
     def cause_status(self) -> CauseStatus:

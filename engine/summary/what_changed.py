@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.changes.machine.subjects import HOST
 from engine.changes.verdicts.blame import blamed_changes
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import AssessmentVerdict, ChangeKind, ChangeVerdict, FaultKind, RevertChange
@@ -87,10 +88,13 @@ def what_changed(
         others=tuple(replace(it, diff="") for it in others if it.id in listed),
         omitted=max(0, len(others) - MAX_OTHERS),
         quiet_ms=quiet_ms,
-        unseen=tuple(_unseen(services, history))[:MAX_UNSEEN],
+        unseen=tuple(_unseen(services, history, machine.manifest))[:MAX_UNSEEN],
         unrelated=sum(it.live_ms >= since_ms - quiet_ms for it in elsewhere) if quiet_ms else 0,
         reminders=undo_reminders(blamed, history.changes),
         compared=_compared(services, nodes, history, since_ms - quiet_ms) if quiet_ms else (),
+        comparison=history.comparisons.get((incident.key, suspects[0].service), "")
+        if suspects
+        else "",
     )
 
 
@@ -170,9 +174,9 @@ def _compared(
     return (*(name for kind, name in _COMPARED_NAMES.items() if kind in kinds), *subjects)
 
 
-def _unseen(services: Sequence[str], history: ChangeHistory) -> Iterator[str]:
+def _unseen(services: Sequence[str], history: ChangeHistory, fleet: Manifest) -> Iterator[str]:
     """Yield a sentence for the services that are not observed, and for each unreadable part of the others."""
-    if hidden := [it for it in services if it not in history.observed_ms]:
+    if hidden := [label_of(fleet, it) for it in services if it not in history.observed_ms]:
         if (more := len(hidden) - MAX_NAMED_SERVICES) > 0:
             hidden[MAX_NAMED_SERVICES:] = [f"{more} more services"]
         yield f"Changes of {join_with_and(hidden)} cannot be seen."

@@ -33,6 +33,7 @@ from engine.summary.formatting import (
     describe_change,
     describe_change_coverage,
     describe_impact,
+    describe_instance_comparison,
     describe_losses,
     describe_problem,
     describe_response,
@@ -44,6 +45,7 @@ from engine.summary.formatting import (
     with_repeat_counts,
 )
 from engine.summary.model import IncidentSummary, PrecedingChange
+from engine.summary.names import command_name, label
 from engine.summary.phrases import UNNAMED_ALERT
 from engine.summary.requested_plans import proposal_origin
 
@@ -120,6 +122,7 @@ def incident_brief(
     next_step, next_command = _next_step(incident, machine, summary, context)
     changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
+    comparison = filter(None, [describe_instance_comparison(summary)])
     is_confirmed = summary.cause is not None and summary.cause.is_confirmed
     return IncidentBrief(
         headline=short_headline(summary),
@@ -130,7 +133,7 @@ def incident_brief(
         cause=_cause(summary),
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
         request_path=tuple(request_path(summary.findings, is_confirmed=is_confirmed)),
-        what_changed=(*changes, *describe_change_coverage(summary)),
+        what_changed=(*comparison, *changes, *describe_change_coverage(summary)),
         fix=plan.steps if plan is not None else (),
         risk=plan.risk if plan is not None else "",
         warnings=plan.warnings if plan is not None and not summary.is_over else (),
@@ -227,13 +230,13 @@ def _evidence(summary: IncidentSummary, context: BriefContext) -> Iterator[str]:
     for change in (it for it in blamed[:1] if it.diff):
         yield f"Diff: {' | '.join(map(str.strip, diff_excerpt(change.diff).splitlines()))}"
     if best is not None and best.check:
-        yield f"{best.service} {best.check}"
+        yield f"{best.name} {best.check}"
     yield from context.observations
     yield from (it.statement for it in others if is_symptom(it))
     if summary.alerts:
         yield capitalize_first(describe_alerts(summary.alerts, over=summary.is_over))
     # A finding's anomaly has no values of its own, and the impact has the current share of errors.
-    signs = sorted(summary.signs, key=lambda it: best is None or best.service not in it.split())
+    signs = sorted(summary.signs, key=lambda it: best is None or f" {best.name} " not in f" {it} ")
     for sign in signs if not summary.findings else ():
         if not (summary.alerts and sign.startswith(UNNAMED_ALERT)):
             yield strip_measurements(sign) if describe_impact(summary) else sign
@@ -251,8 +254,9 @@ def _next_step(
         task = follow_up_task(summary)
         return " ".join(filter(None, (task and f"{task}.", describe_response(summary)))), ""
     if status.is_automatic and (service := machine.worked_on(incident)) is not None:
-        step = f"No fix runs while {service} is in a maintenance window. End it when you are done."
-        return step, f"{COMMAND} maintenance end {service}"
+        name = label(machine, service)
+        step = f"No fix runs while {name} is in a maintenance window. End it when you are done."
+        return step, f"{COMMAND} maintenance end {command_name(machine.manifest, service)}"
     if summary.is_frozen:
         step = "Unfreeze automation so that a fix can run, or fix the problem yourself."
         return step, f"{COMMAND} unfreeze"
@@ -275,7 +279,8 @@ def _next_step(
 
 def _target(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
     proposal = fix_to_show(incident, machine)
-    return proposal.plan.actions[0].service if proposal is not None else incident.subject
+    service = proposal.plan.actions[0].service if proposal is not None else incident.subject
+    return command_name(machine.manifest, service)
 
 
 def _finding_command(summary: IncidentSummary) -> str:
@@ -286,10 +291,10 @@ def _manual_step(summary: IncidentSummary, alarm: EscalationAlarm | None) -> tup
     """Return the first step and its command for an incident that the agents no longer work on."""
     change, command = change_to_undo(summary), _finding_command(summary)
     if change is not None and change.undo_command and change.owner is None:
-        remedy = f"undo change {change.short_id} of {change.service}"
+        remedy = f"undo change {change.short_id} of {change.label}"
         command = change.undo_command
     elif change is not None:
-        by_hand = f"undo change {change.short_id} of {change.service} by hand"
+        by_hand = f"undo change {change.short_id} of {change.label} by hand"
         remedy = undo_step(summary) if change.owner is not None else by_hand
         command = f"{COMMAND} change show {change.short_id}"
     elif alarm is not None and alarm.remedy and not (command and command in alarm.remedy):
@@ -297,9 +302,7 @@ def _manual_step(summary: IncidentSummary, alarm: EscalationAlarm | None) -> tup
     elif summary.cause is not None:
         remedy = "fix the cause by hand"
     else:
-        remedy = (
-            f"check {summary.suspects[0].service} first" if summary.suspects else "find the cause"
-        )
+        remedy = f"check {summary.suspects[0].name} first" if summary.suspects else "find the cause"
     why = alarm.why if alarm is not None else "an operator has taken over"
     # The remedy may end with a command, so nothing follows it.
     return f"Not fixed automatically: {why}. {capitalize_first(remedy)}", command

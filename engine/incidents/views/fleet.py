@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from engine.checks.network.catalogue import HOST_DOWN
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import (
     NOT_RUN_YET,
@@ -18,6 +19,7 @@ from engine.diagnosis.scope import causes_of
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
 from engine.stream.state import Health, LinkRow, ServiceRow
+from engine.summary.names import shared_name
 from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
 from engine.symptoms.orchestrator_findings import current_findings
 from engine.symptoms.probe_evidence import user_probe_anomalies
@@ -182,6 +184,7 @@ def _service_row(
         mean_ms=_mean_ms(together),
         worked_on=work,
         place=spec.place,
+        service=shared_name(window.manifest, spec.name),
         counts_requests=any(it.span_ms for it in into),
     )
 
@@ -308,7 +311,7 @@ def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> 
     for spec in window.manifest.service:
         said = _describe_start(spec.name, window, now_ms)
         if said and spec.name != name and name in window.manifest.callers_of(spec.name):
-            return f"user requests fail because {spec.name} was {said}"
+            return f"user requests fail because {label_of(window.manifest, spec.name)} was {said}"
     return ""
 
 

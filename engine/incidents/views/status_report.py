@@ -6,6 +6,7 @@ from enum import IntEnum
 from engine.core.installation import COMMAND
 from engine.stream.labels import status_label
 from engine.stream.mutes import describe_mute
+from engine.stream.service_names import line_texts
 from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState
 from engine.stream.system_map import (
     SERVICE_WORDS,
@@ -66,7 +67,8 @@ def status_lines(state: ScreenState) -> Iterator[str]:
         yield "The agents have no quorum, so no incident can open."
     yield ""
     for line in system_map.lines:
-        yield line.branch + line_text(line.name, _state_text(state, line), line.detail)
+        name, detail = line_texts(state, line)
+        yield line.branch + line_text(name, _state_text(state, line), detail)
     sections = {
         "mutes and known problems": [
             f"{it.statement} ({describe_mute(it)})" for it in state.mutes.values()
@@ -105,7 +107,11 @@ def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
             entry("site", it.name) | {key: getattr(it, key) for key in columns}
             for it in sites_in_order(state)
         ],
-        "services": [entry("service", it) for it in sorted(state.services)],
+        "services": [
+            entry("service", name)
+            | {"service": it.service or name, "node": it.node, "role": it.role}
+            for name, it in sorted(state.services.items())
+        ],
         "externals": [entry("external", it) for it in sorted(state.externals)],
         "tree": [
             {"depth": it.depth, "kind": it.kind, "name": it.name, "detail": it.detail}

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckFinding, CheckReport
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.sites.history import KNOWN_PROBLEM_INTERVAL_MS, MAX_GAP_MS
+from engine.checks.store_roles import Role
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.stream.findings import FindingsByIncident
 from engine.stream.state import (
@@ -78,7 +79,7 @@ class MapView:
             stale = tuple(_why_stale(["", *nodes] if has_checks else nodes, known, current))
             if stale != self._map.stale:
                 self._map = replace(self._map, stale=stale)
-        services = _with_outages(state.services, self._sites.values())
+        services = _with_roles(_with_outages(state.services, self._sites.values()), reports)
         return replace(
             state, map=self._map, sites=self._sites, externals=self._externals, services=services
         )
@@ -229,6 +230,18 @@ def _failing_services(
     backends = tuple(it for it in site.callees if not is_external(it))
     # A forgotten virtual host must not mark the proxy of all other sites for good.
     return (*backends, site.proxy) if health.has_worked else backends
+
+
+def _with_roles(
+    services: dict[str, ServiceRow], reports: Mapping[str, CheckReport]
+) -> dict[str, ServiceRow]:
+    marked = {
+        it.service: replace(row, role=it.role)
+        for node, report in reports.items()
+        for it in report.roles
+        if (row := services.get(it.service)) and row.place == node and it.role in tuple(Role)
+    }
+    return services | marked if marked else services
 
 
 def _with_outages(

@@ -1,0 +1,82 @@
+"""Puts the names of instances, such as ``shop on app1``, into texts and commands. No I/O.
+
+The ``labelled`` values are only for wording. Their ``service`` is no longer a name in the ledger.
+"""
+
+import re
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import (
+    ENGINE_NODE,
+    entry_named,
+    label_of,
+    namesakes_of,
+    service_name,
+)
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.types import Anomaly, Hypothesis, Repair
+from engine.stream.findings import ShownFinding
+
+_About = TypeVar("_About", bound=Repair | Hypothesis)
+
+
+def label(machine: IncidentStateMachine | None, entry: str) -> str:
+    """Return the name under which people read about ``entry``."""
+    return entry if machine is None else label_of(machine.manifest, entry)
+
+
+def shared_name(fleet: Manifest, entry: str) -> str:
+    """Return the name that ``entry`` shares with services on other nodes, or "" if there are none."""
+    return service_name(fleet, entry) if namesakes_of(fleet, entry)[1:] else ""
+
+
+def with_node(fleet: Manifest, entry: str) -> str:
+    """Return ``shop on app1`` for an instance, and ``redis on node db`` for another service of a node."""
+    spec = fleet.spec(entry)
+    if spec is None or not spec.place or shared_name(fleet, entry):
+        return label_of(fleet, entry)
+    return f"{entry} on node {spec.place}"
+
+
+def command_name(fleet: Manifest, entry: str) -> str:
+    """Return the name of ``entry`` in a command, such as ``shop-app1``. It is the same on every node."""
+    spec, shared = fleet.spec(entry), shared_name(fleet, entry)
+    if spec is None or not shared:
+        return entry
+    name = f"{shared}-{spec.place or ENGINE_NODE}"
+    return name if entry_named(fleet, name) == spec else entry
+
+
+def labelled(machine: IncidentStateMachine | None, about: _About) -> _About:
+    """Return an action or a hypothesis whose service is its label."""
+    name = label(machine, about.service)
+    return about if name == about.service else replace(about, service=name)
+
+
+def labelled_anomaly(machine: IncidentStateMachine | None, anomaly: Anomaly) -> Anomaly:
+    """Return an anomaly whose service and caller are their labels."""
+    signal = anomaly.signal
+    service, caller = label(machine, signal.service), label(machine, signal.caller)
+    return replace(anomaly, signal=replace(signal, service=service, caller=caller))
+
+
+def labelled_finding(fleet: Manifest, finding: ShownFinding) -> ShownFinding:
+    """Return ``finding`` with the label in the place where its summary names its own service.
+
+    A node writes the summary without knowing the other nodes. That place is the start of the summary
+    or follows a preposition, and precedes any quotation, so a path, a user or a database keeps its name.
+    """
+    name = label_of(fleet, finding.service)
+    if name == finding.service or name in finding.summary:
+        return finding
+    place = re.match(
+        r"((?:[^“\"'`]*?[ (](?:of|to|from|for|by|in|service) )??)"
+        rf"{re.escape(finding.service)}(?=[,:;.)]?(?: |$))(?! on )",
+        finding.summary,
+    )
+    if place is None:
+        return finding
+    return replace(finding, summary=f"{place[1]}{name}{finding.summary[place.end() :]}")
