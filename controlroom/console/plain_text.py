@@ -239,7 +239,7 @@ def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:
         *(
             (
                 "fix",
-                f"{it.text}: {it.command}".removesuffix(": ") + (it.host and f" (on {it.host})"),
+                f"{it.text}: {it.command}".removesuffix(": ") + it.host_suffix,
             )
             for it in brief.fix
         ),

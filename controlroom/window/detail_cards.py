@@ -138,7 +138,7 @@ def _service(name: str, state: ScreenState) -> Card | None:
         return None
     status = HEALTH[row.health]
     rows: list[Row] = [
-        text(name, INK, large=True),
+        text(row.label, INK, large=True),
         fact("health", f"{status.glyph} {status.word}", status.colour),
         *_traffic(row),
         fact("release, pid", f"{row.release}, {row.pid or '–'}"),

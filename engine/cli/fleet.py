@@ -11,6 +11,7 @@ from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
 from engine.cli.edited_settings import validate_settings_text
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.service_argument import entry_for
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -32,6 +33,7 @@ from engine.consensus.cluster.fleet_changes import (
     merge_remote_services,
 )
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
+from engine.consensus.cluster.instances import ENGINE_NODE, label_of, service_name
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -323,7 +325,7 @@ async def _add_call(asking: OperatorClient, caller: str, callee: str) -> None:
     standing = await fetch_config_status(asking)
     fleet = standing.fleet
     names = ServiceNames.of(fleet.service)
-    known = [names.match(it) for it in (caller, callee)]
+    known = [names.match(entry_for(fleet, it)) for it in (caller, callee)]
     if None in known or known[0] == known[1]:
         raise CommandError(
             f"the caller and the callee must be two different services from: {names}", exit_code=2
@@ -347,18 +349,35 @@ async def _show(asking: OperatorClient) -> None:
 def format_fleet(fleet: Manifest) -> Iterator[str]:
     """Yield a description of the fleet, with one line per service."""
     yield f"{fleet.name}: {len(fleet.service)} services"
-    width = max(len(spec.name) for spec in fleet.service)
+    width = max(len(label_of(fleet, spec.name)) for spec in fleet.service)
+    has_nodes = any(spec.place for spec in fleet.service)
     for spec in fleet.service:
         may = ", ".join(f"{repair} {mode}" for repair, mode in spec.may.items())
         may = may.replace("* ", "") or "policy default"
         also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""
         also += "; discovered" if spec.found else ""
         also += "; port {} moved to {}".format(*spec.moved_port) if spec.moved_port else ""
-        yield f"  {spec.name:<{width}}  {spec.kind:<8}  {may}{also}"
+        yield f"  {label_of(fleet, spec.name):<{width}}  {spec.kind:<8}  {may}{also}"
+    if has_nodes:
+        yield from _node_and_call_lines(fleet)
     if fleet.host_watch:
         yield "new services on this host are monitored automatically"
     if fleet.namespaces:
         yield f"watched namespaces: {', '.join(it.namespace for it in fleet.namespaces)}"
+
+
+def _node_and_call_lines(fleet: Manifest) -> Iterator[str]:
+    yield "nodes:"
+    for node in sorted({it.place for it in fleet.service}):
+        names = sorted(service_name(fleet, it.name) for it in fleet.service if it.place == node)
+        yield f"  {node or ENGINE_NODE}: {', '.join(names)}"
+    calls = (it for it in fleet.call if fleet.spec(it.caller) is not None)
+    lines = sorted(
+        f"  {label_of(fleet, it.caller)} → {label_of(fleet, it.callee)}"
+        + (f" ({it.known_by})" if it.known_by else "")
+        for it in calls
+    )
+    yield from ("calls:", *lines) if lines else ()
 
 
 def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:

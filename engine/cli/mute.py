@@ -23,6 +23,7 @@ from engine.core.types.mutes import MAX_MUTE_MS
 from engine.stream.local_instances import EngineLocator
 from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
 from engine.stream.remote import RemoteEngine
+from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 from engine.telemetry.log_redaction import printable
 
@@ -113,6 +114,13 @@ def find_target(typed: str, rows: Mapping[str, Row], what: str) -> Row:
     raise CommandError(printable(f"{typed!r} is not {what}{hint}"), exit_code=2)
 
 
+def _entry(typed: str, state: ScreenState) -> str:
+    """Return the target that ``SERVICE-NODE`` or ``SERVICE@NODE`` stands for, and any other unchanged."""
+    name = typed.removeprefix("service:")
+    row = row_named(state.services, name)
+    return typed if row is None or row.name == name else f"service:{row.name}"
+
+
 async def _state(
     where: DataPaths | RemoteEngine,
     until: Callable[[ScreenState], bool] = lambda it: bool(it.mute_targets),
@@ -143,8 +151,9 @@ async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> No
     catalogue = (await fetch_config_status(client)).catalogue
     if not catalogue or not decode_catalogue(catalogue).allows(MuteStarted):
         raise CommandError(f"mutes need ledger format 5.1. Run: {COMMAND} admin upgrade")
+    state = await _state(where)
     row = find_target(
-        args.target, (await _state(where)).mute_targets, "a site, a service or a warning id"
+        _entry(args.target, state), state.mute_targets, "a site, a service or a warning id"
     )
     if row.needs_duration and not args.duration_s:
         raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)
@@ -179,7 +188,8 @@ async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> No
 
 
 async def _unmute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    row = find_target(args.target, (await _state(where)).mutes, "muted")
+    state = await _state(where)
+    row = find_target(_entry(args.target, state), state.mutes, "muted")
     if row.origin == NEVER_WORKED:
         raise CommandError("this site has never worked. It can page once a probe has succeeded")
     await submit_and_wait(OperatorClient(where), lambda it: MuteEnded(it, row.target), TIMEOUT_S)

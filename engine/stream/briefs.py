@@ -33,6 +33,12 @@ class FixStep(msgspec.Struct, frozen=True):
     host: str = ""
     """The name of the machine on which the command runs."""
 
+    @property
+    def host_suffix(self) -> str:
+        """The words `` (on HOST)``, unless the text has the host in the name of an instance."""
+        is_named = f" on {self.host} " in f"{self.text} "
+        return "" if is_named or not self.host else f" (on {self.host})"
+
 
 class IncidentNote(msgspec.Struct, frozen=True):
     """A note that an operator added to an incident."""

@@ -85,6 +85,11 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
+    def command_name(self) -> str:
+        """The service's name in a command, such as ``shop-app1``."""
+        return f"{self.shared_name}-{self.node or 'engine'}" if self.shared_name else self.service
+
+    @property
     def short_id(self) -> str:
         """The start of the id, which people type."""
         return self.id[:SHORT_ID_CHARS]

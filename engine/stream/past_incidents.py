@@ -70,6 +70,17 @@ class PastIncident(StreamRow, frozen=True):
     """The kind of ``orchestrator_finding``, or ``stop`` for a stopped service."""
     orchestrator_object: str = ""
     """The object of ``orchestrator_finding``, such as ``Secret orders-key``."""
+    shared_name: str = ""
+    """The name that ``service`` shares with its instances on other nodes, if it has any."""
+    node: str = ""
+    """The node of ``service``. Empty for the engine's own machine."""
+
+    @property
+    def label(self) -> str:
+        """The suspected service's name for people, such as ``shop on app1``."""
+        return (
+            f"{self.shared_name} on {self.node or 'engine'}" if self.shared_name else self.service
+        )
 
     @property
     def shown_status(self) -> str:

@@ -19,6 +19,7 @@ from engine.remediation.actuator.authorization import PLAN_EXPIRED
 from engine.stream.changes import WhatChanged
 from engine.summary.change_text import as_one_change, describe_shown_change, shared_edits
 from engine.summary.model import CommitRange, IncidentAction, PrecedingChange
+from engine.summary.names import label, labelled
 from engine.summary.phrases import CHANGE_PHRASES, describe_action
 
 CHANGE_LOOKBACK_MS = 3_600_000
@@ -94,9 +95,10 @@ def changes_before(
         ):
             continue
         values = f" ({it.old or '?'} → {it.new})" if it.new else ""
-        text = f"{it.service} exited by itself"
+        text = f"{label(council, it.service)} exited by itself"
         if it.what in CHANGE_PHRASES:
-            text = f"{_ACTOR_NAMES[it.by]} {CHANGE_PHRASES[it.what].format(it.service)}{values}"
+            phrase = CHANGE_PHRASES[it.what].format(label(council, it.service))
+            text = f"{_ACTOR_NAMES[it.by]} {phrase}{values}"
         is_release = it.what is ServiceChangeKind.RELEASED
         between = known.get((it.service, it.old, it.new)) if is_release else None
         yield PrecedingChange(it.service, text, it.at_ms, is_release, it.old, it.new, between)
@@ -161,11 +163,11 @@ def actions_taken(
     if since_ms:
         for it in _related_changes(incident, council, since_ms, ended_ms):
             if it.by is not ChangeInitiator.SWARM:
-                text = CHANGE_PHRASES[it.what].format(it.service)
+                text = CHANGE_PHRASES[it.what].format(label(council, it.service))
                 others.append(IncidentAction(it.by, it.service, text, it.at_ms))
     for attempt in incident.attempts:
         if incident.is_copied(attempt):
-            yield from _undo_actions(attempt)
+            yield from _undo_actions(attempt, council)
             continue
         helped, why = judge_attempt(incident, attempt, council)
         if (helped and (others or taken_over_by)) or why == FixEffect.OTHER_CHANGES.reason:
@@ -176,14 +178,14 @@ def actions_taken(
             yield IncidentAction(
                 ChangeInitiator.SWARM,
                 action.service,
-                describe_action(action),
+                describe_action(labelled(council, action)),
                 0,
                 helped,
                 why,
                 attempt.number,
             )
         for action in failed_actions(attempt):
-            text = f"tried to {describe_action(action, over=False)}"
+            text = f"tried to {describe_action(labelled(council, action), over=False)}"
             why = attempt.why_not if helped is False and attempt.why_not else why
             was_refused = not attempt.may_have_acted
             yield IncidentAction(
@@ -196,11 +198,13 @@ def actions_taken(
     yield from others
 
 
-def _undo_actions(attempt: Attempt) -> Iterator[IncidentAction]:
+def _undo_actions(
+    attempt: Attempt, council: IncidentStateMachine | None
+) -> Iterator[IncidentAction]:
     """Yield the undo of an earlier incident's actions, once the undo has a result."""
     verb = "undid" if attempt.is_undone else "tried to undo"
     for action in completed_actions(attempt) if attempt.undo_outcomes else ():
-        text = f"{verb} the earlier action that {describe_action(action)}"
+        text = f"{verb} the earlier action that {describe_action(labelled(council, action))}"
         yield IncidentAction(
             ChangeInitiator.SWARM, action.service, text, 0, None, "", attempt.number
         )

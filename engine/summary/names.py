@@ -17,7 +17,7 @@ from engine.consensus.cluster.instances import (
     service_name,
 )
 from engine.consensus.state_machine import IncidentStateMachine
-from engine.core.types import Anomaly, Hypothesis, Repair
+from engine.core.types import Anomaly, Hypothesis, RemediationPlan, Repair, SignalId
 from engine.stream.findings import ShownFinding
 
 _About = TypeVar("_About", bound=Repair | Hypothesis)
@@ -56,11 +56,20 @@ def labelled(machine: IncidentStateMachine | None, about: _About) -> _About:
     return about if name == about.service else replace(about, service=name)
 
 
+def labelled_plan(machine: IncidentStateMachine | None, plan: RemediationPlan) -> RemediationPlan:
+    """Return a plan whose actions have labels."""
+    return replace(plan, actions=tuple(labelled(machine, it) for it in plan.actions))
+
+
 def labelled_anomaly(machine: IncidentStateMachine | None, anomaly: Anomaly) -> Anomaly:
     """Return an anomaly whose service and caller are their labels."""
-    signal = anomaly.signal
+    return replace(anomaly, signal=labelled_signal(machine, anomaly.signal))
+
+
+def labelled_signal(machine: IncidentStateMachine | None, signal: SignalId) -> SignalId:
+    """Return a signal whose service and caller are their labels."""
     service, caller = label(machine, signal.service), label(machine, signal.caller)
-    return replace(anomaly, signal=replace(signal, service=service, caller=caller))
+    return replace(signal, service=service, caller=caller)
 
 
 def labelled_finding(fleet: Manifest, finding: ShownFinding) -> ShownFinding:

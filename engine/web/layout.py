@@ -109,9 +109,9 @@ def severity_badge(severity: int) -> str:
     return f'<span class="badge severity s{severity}">{name}</span>' if name else ""
 
 
-def service_link(name: str) -> str:
-    """Render a link to a service's page."""
-    return f'<a href="service?name={quote(name, safe="")}">{text(name)}</a>'
+def service_link(name: str, label: str = "") -> str:
+    """Render a link to a service's page. Its text is ``label``, or else the name."""
+    return f'<a href="service?name={quote(name, safe="")}">{text(label or name)}</a>'
 
 
 def incident_url(key: str) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from engine.stream.service_names import line_texts
 from engine.stream.state import Health, MapLine, ScreenState, SiteRow
 from engine.stream.system_map import (
     STATE_WORDS,
@@ -73,8 +74,9 @@ def _tree(state: ScreenState, lines: Sequence[MapLine]) -> str:
 
 
 def _line(state: ScreenState, line: MapLine) -> str:
-    html = service_link(line.name) if line.kind == "service" else text(line.name)
-    notes = [line.detail]
+    name, detail = line_texts(state, line)
+    html = service_link(line.name, name) if line.kind == "service" else text(name)
+    notes = [detail]
     if status := line_status(state, line):
         html = f"<b>{html}</b> {health_badge(status.health, status.word)}"
         notes[:0] = status.mute_label, "" if status.health is Health.OK else status.detail

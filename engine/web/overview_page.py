@@ -64,7 +64,8 @@ def overview_page(
     facts.append(f"as of {format_time(state.at_ms, zone, '%H:%M %Z')}")
     charted = (_service(it, state.trends.get(it.name)) for it in services[:MAX_CHARTED_SERVICES])
     others = (
-        (service_link(it.name), health_badge(it.health)) for it in services[MAX_CHARTED_SERVICES:]
+        (service_link(it.name, it.label), health_badge(it.health))
+        for it in services[MAX_CHARTED_SERVICES:]
     )
     warnings = (
         paragraph(it.statement, "caution")
@@ -127,7 +128,7 @@ def incident_card(row: IncidentRow, state: ScreenState, zone: tzinfo | None) -> 
 def _service(row: ServiceRow, trend: TrendRow | None) -> str:
     note = row.worked_on or row.note
     name = (
-        f'<div class="name">{service_link(row.name)}{health_badge(row.health)}'
+        f'<div class="name">{service_link(row.name, row.label)}{health_badge(row.health)}'
         f"{f'<small>{text(note)}</small>' if note else ''}</div>"
     )
     if trend is None:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from engine.stream.findings import ShownFinding
 from engine.stream.queries import LogEntry, LogPage, ServiceDetails
+from engine.stream.service_names import service_label
 from engine.stream.state import ChangeRow, LinkRow, ScreenState, ServiceRow
 from engine.web.chart import (
     change_markers,
@@ -62,7 +63,8 @@ def service_page(
         row.worked_on or row.note,
         row.release and f"release {row.release}",
         row.mended_by and f"managed by {row.mended_by}",
-        row.place and f"on node {row.place}",
+        row.role,
+        f"on node {row.place}" if row.place and not row.service else "",
     )
     incidents = (
         incident_card(it, state, zone)
@@ -83,7 +85,7 @@ def service_page(
         if it.service == row.name
     )
     parts = {
-        "heading": f"<h1>{text(row.name)} {health_badge(row.health)}</h1>"
+        "heading": f"<h1>{text(row.label)} {health_badge(row.health)}</h1>"
         + paragraph(" · ".join(filter(None, facts)), "hint")
         + paragraph(details.note, "hint")
         + paragraph(view.problem and f"Some details are missing: {view.problem}", "banner warn"),
@@ -101,7 +103,7 @@ def service_page(
         + card("Not monitored", items(gaps)),
         "log": card("Log", _log(view, zone)),
     }
-    return Page(row.name, "service", parts, warning)
+    return Page(row.label, "service", parts, warning)
 
 
 def _charts(view: ServiceView, state: ScreenState, zone: tzinfo | None) -> str:
@@ -121,7 +123,9 @@ def _traffic(rate: float, errors: float, latency_ms: float | None) -> tuple[str,
 
 
 def _link(other: str, link: LinkRow, state: ScreenState) -> tuple[str, ...]:
-    name = service_link(other) if other in state.services else text(other)
+    name = (
+        service_link(other, service_label(state, other)) if other in state.services else text(other)
+    )
     if link.health is not None:
         probe = f"{name} {health_badge(link.health)}<small>probe: {text(link.note)}</small>"
         return probe, NOT_MEASURED, NOT_MEASURED, NOT_MEASURED

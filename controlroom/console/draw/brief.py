@@ -56,7 +56,7 @@ def _fix_parts(
 ) -> list[_Part]:
     parts = []
     for step in steps:
-        where = f" (on {step.host})" if step.host else ""
+        where = step.host_suffix
         parts.append(_part("Fix", step.text + where, width, role=TextRole.STRONG))
         parts.append(_part("Fix", step.command, width, role=TextRole.ACCENT, mark="→ "))
     return [
@@ -128,7 +128,7 @@ def _labelled(parts: Iterable[_Part]) -> list[StyledLine]:
 
 def _unhealthy(state: ScreenState) -> str:
     return "  ".join(
-        f"{GLYPHS[health]} {row.name}"
+        f"{GLYPHS[health]} {row.label}"
         for health in (Health.BROKEN, Health.WARN)
         for row in state.services.values()
         if row.health is health

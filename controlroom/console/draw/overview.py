@@ -41,7 +41,8 @@ _TRENDS = (" ", "  ", "   ")
 
 
 def _service_columns(state: ScreenState, width: int, has_notes: bool) -> tuple[Column, ...]:
-    name = min(MAX_NAME_WIDTH, max(len("service"), *map(len, state.services), 0))
+    labels = (it.label for it in state.services.values())
+    name = min(MAX_NAME_WIDTH, max(len("service"), *map(len, labels), 0))
     node = max((len(row.place) for row in state.services.values()), default=0)
     nodes = [Column("node", min(16, max(node, len(ENGINE))), 1)] if node else []
     note = max(16, width // 5) if has_notes else 0
@@ -102,7 +103,7 @@ def _service_line(
     rate = f"{row.rate:.0f}" if row.rate >= 100 else f"{row.rate:.1f}"
     error_role = TextRole.BROKEN if row.health is Health.BROKEN else TextRole.WARN
     cells = {
-        "service": TextSpan(clean(row.name)),
+        "service": TextSpan(clean(row.label)),
         "health": health_span(row.health),
         "req/s": TextSpan(rate) if row.rate or row.counts_requests else _NOTHING,
         "errors": TextSpan(percent(row.errors), error_role if row.errors else TextRole.DIM)

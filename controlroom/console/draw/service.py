@@ -57,14 +57,14 @@ def _symbol(health: Health) -> TextSpan:
 
 
 @lru_cache(maxsize=1024)
-def _service_line(name: str, health: Health) -> StyledLine:
-    return StyledLine(name, (_symbol(health), TextSpan(clean(name))))
+def _service_line(name: str, label: str, health: Health) -> StyledLine:
+    return StyledLine(name, (_symbol(health), TextSpan(clean(label))))
 
 
 def service_lines(state: ScreenState) -> list[StyledLine]:
     """Return one line for each service, the least healthy first."""
     rows = sorted(state.services.values(), key=lambda it: (_WORST_FIRST.index(it.health), it.name))
-    return [_service_line(row.name, row.health) for row in rows]
+    return [_service_line(row.name, row.label, row.health) for row in rows]
 
 
 def status_line(row: ServiceRow, width: int) -> StyledLine:
@@ -73,7 +73,8 @@ def status_line(row: ServiceRow, width: int) -> StyledLine:
         row.note,
         row.worked_on,
         row.release and f"release {row.release}",
-        row.place and f"on {row.place}",
+        row.role,
+        f"on {row.place}" if row.place and not row.service else "",
         "monitored only" if row.mended_by == "" else row.mended_by,
     )
     health = health_span(row.health)

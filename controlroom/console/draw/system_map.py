@@ -15,6 +15,7 @@ from controlroom.console.draw.text import (
     table_line,
 )
 from controlroom.shared.incidents import incident_name
+from engine.stream.service_names import line_texts
 from engine.stream.state import ScreenState
 from engine.stream.system_map import (
     STATE_WORDS,
@@ -71,16 +72,15 @@ def map_lines(state: ScreenState, width: int) -> list[StyledLine]:
     lines = []
     for tree in trees_in_order(state):
         for line in tree:
+            name, detail = line_texts(state, line)
             spans = [
                 TextSpan(clean(line.branch), TextRole.DIM),
-                TextSpan(
-                    f"{clean(line.name)}  ", TextRole.PLAIN if line.branch else TextRole.STRONG
-                ),
+                TextSpan(f"{clean(name)}  ", TextRole.PLAIN if line.branch else TextRole.STRONG),
             ]
             if status := line_status(state, line):
                 spans.append(_state_span(status, f"{status.text}  "))
             spans.append(
-                TextSpan(fit_to_width(clean(line.detail), width - cell_width(spans)), TextRole.DIM)
+                TextSpan(fit_to_width(clean(detail), width - cell_width(spans)), TextRole.DIM)
             )
             lines.append(StyledLine(f"{tree[0].kind}:{tree[0].name}", tuple(spans)))
     return lines

@@ -107,7 +107,7 @@ class ServiceView(View):
             self._painted_charts = inputs
             self._trend_lines = trend_lines(state, row.name, width, height, self.context.zone)
             self._charts.set_height(len(self._trend_lines) + 2)
-        self._charts.set_title(clean(row.name) + (f"  ({MARKER_LEGEND})" if trend else ""))
+        self._charts.set_title(clean(row.label) + (f"  ({MARKER_LEGEND})" if trend else ""))
         self._charts.show([status_line(row, width), *self._trend_lines])
 
     def _paint_details(self, state: ScreenState, name: str) -> None:

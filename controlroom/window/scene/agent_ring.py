@@ -22,6 +22,8 @@ RAISED = 1.1
 """Height of a quarantined agent above its seat."""
 MAX_INDIVIDUAL_AGENTS = 16
 """Maximum number of agents that each get their own gauge. Larger swarms are summarized by role."""
+HOST_GAP = 0.6
+"""The free space between the agents of two hosts, in seats."""
 TIER = 24
 """Maximum number of agents of one role in one tier of the ring."""
 TIER_STEP = 0.82
@@ -62,8 +64,11 @@ def _role_place(role: str) -> int:
     return _ROLE_ORDER.index(role) if role in _ROLE_ORDER else len(_ROLE_ORDER)
 
 
-def seats(agents: Sequence[tuple[str, str]]) -> Seats:
-    """Lay out ``agents``, given as (ID, role) pairs in member-list order, on the scene's ring."""
+def seats(agents: Sequence[tuple[str, str]], hosts: Sequence[str] = ()) -> Seats:
+    """Lay out ``agents``, given as (ID, role) pairs in member-list order, on the scene's ring.
+
+    ``hosts`` has each agent's host. In a small swarm, the agents of one host sit together.
+    """
     ids = tuple(agent for agent, _ in agents)
     roles = tuple(role for _, role in agents)
     n = len(ids)
@@ -72,9 +77,16 @@ def seats(agents: Sequence[tuple[str, str]]) -> Seats:
     groups = tuple(
         (role, np.array([i for i in order if roles[i] == role], np.int64)) for role in names
     )
+    is_by_host = n <= MAX_INDIVIDUAL_AGENTS and len(set(hosts)) > 1
+    if is_by_host:
+        order.sort(key=lambda i: hosts[i])
     place = np.zeros(n, np.int64)
     place[order] = np.arange(n)
     angle, radius, rise = _places(n, place, groups)
+    if is_by_host:
+        known = sorted(set(hosts))
+        steps = place + HOST_GAP * np.array([known.index(it) for it in hosts])
+        angle = np.pi / 2 + steps * 2 * np.pi / (n + HOST_GAP * len(known))
     looks = [ROLES.get(role, UNKNOWN_ROLE) for role in roles]
     return Seats(
         ids, roles, place, angle, radius, rise, _size(n),

@@ -16,7 +16,18 @@ FORWARD = 1.1
 MAX_SERVICES = 64
 """Maximum number of services drawn. Any further services are only counted."""
 MAX_LINKS = 160
+MAX_HOSTS = 32
+HOST_RADIUS = 2.0
+"""The radius of a host's ring, if there is enough room."""
 _SWEEPS = 4
+
+
+class HostArea(NamedTuple):
+    """The circle on the floor in which the services of one host stand."""
+
+    name: str
+    centre: Floats
+    radius: float
 
 
 class FleetLayout(NamedTuple):
@@ -34,14 +45,20 @@ class FleetLayout(NamedTuple):
     row_of: Mapping[str, int]
     folded_services: int
     folded_links: int
+    hosts: tuple[HostArea, ...] = ()
+    """Empty for a fleet on one host."""
 
 
 def lay_out_fleet(
-    services: Iterable[str], links: Iterable[tuple[str, str]], points: int
+    services: Iterable[str],
+    links: Iterable[tuple[str, str]],
+    points: int,
+    hosts: Mapping[str, Sequence[str]] | None = None,
 ) -> FleetLayout:
     """Lay out the services and their links in the 3D scene, with a given number of points per link.
 
-    Callers that are not services, such as customers, are placed too.
+    Callers that are not services, such as customers, are placed too. ``hosts`` has the services of
+    each host, which then stand together.
     """
     calls = list(dict.fromkeys(links))
     everyone = list(dict.fromkeys([*services, *(end for call in calls for end in call)]))
@@ -49,12 +66,14 @@ def lay_out_fleet(
     index = {name: i for i, name in enumerate(names)}
     known = [call for call in calls if call[0] in index and call[1] in index]
     shown = tuple(known[:MAX_LINKS])
-    places = _places(names, shown, index)
-    ends = np.array([(index[a], index[b]) for a, b in shown], np.int64).reshape(-1, 2)
     size = float(np.clip(3.0 / max(1.0, len(names)) ** 0.6, 0.24, 0.72))
+    places, areas = _places(names, shown, _layers(names, shown)), tuple[HostArea, ...]()
+    if hosts:
+        places, areas, size = _places_by_host(names, shown, hosts, size)
+    ends = np.array([(index[a], index[b]) for a, b in shown], np.int64).reshape(-1, 2)
     return FleetLayout(
         names, places, size, shown, ends, _curves(places, ends, points), index,
-        len(everyone) - len(names), len(calls) - len(shown),
+        len(everyone) - len(names), len(calls) - len(shown), areas,
     )  # fmt: skip
 
 
@@ -77,13 +96,13 @@ def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str,
 
 
 def _places(
-    names: Sequence[str], links: Sequence[tuple[str, str]], index: Mapping[str, int]
+    names: Sequence[str], links: Sequence[tuple[str, str]], layer: Mapping[str, int]
 ) -> Floats:
     """Return the position of each service, in columns by call depth from left to right.
 
     Within a column, services are sorted by the mean position of their callers and callees (Sugiyama 1981).
     """
-    layer = _layers(names, links)
+    index = {name: i for i, name in enumerate(names)}
     count = max(layer.values(), default=0) + 1
     rows: list[list[str]] = [[name for name in names if layer[name] == k] for k in range(count)]
     across = {name: _spread(i, len(row)) for row in rows for i, name in enumerate(row)}
@@ -99,6 +118,41 @@ def _places(
             x = WIDTH * (k / max(1, count - 1) - 0.5) if count > 1 else 0.0
             out[index[name]] = (x + bend, -DEPTH / 2 * across[name] - FORWARD, FLOOR)
     return out
+
+
+def _places_by_host(
+    names: Sequence[str],
+    links: Sequence[tuple[str, str]],
+    hosts: Mapping[str, Sequence[str]],
+    size: float,
+) -> tuple[Floats, tuple[HostArea, ...], float]:
+    """Return the services' positions, the hosts' areas, and the size at which the services fit into them.
+
+    A host is laid out like one service, in the column of the first of its services that a request reaches.
+    """
+    members = {f"host:{it}": [n for n in hosts[it] if n in names] for it in [*hosts][:MAX_HOSTS]}
+    group_of = {it: it for it in names} | {n: host for host, own in members.items() for n in own}
+    groups = list(dict.fromkeys([*members, *group_of.values()]))
+    layer, called = _layers(names, links), {callee for _, callee in links}
+    depth = {it: layer[it] for it in groups if it not in members}
+    for host, own in members.items():
+        reached = [it for it in own if it in called] or own
+        depth[host] = min((layer[it] for it in reached), default=max(layer.values(), default=0))
+    columns = sorted(set(depth.values()))
+    between = [(group_of[a], group_of[b]) for a, b in links if group_of[a] != group_of[b]]
+    centres = _places(groups, between, {it: columns.index(depth[it]) for it in groups})
+    gaps = np.linalg.norm(centres[:, None] - centres[None], axis=-1)
+    radius = min(HOST_RADIUS, 0.47 * float(gaps[gaps > 0].min(initial=np.inf)))
+    places = centres[[groups.index(group_of[it]) for it in names]]
+    for own in members.values():
+        size = min(size, radius * min(0.27, 0.48 * np.sin(np.pi / max(2, len(own)))))
+        for i, name in enumerate(own if own[1:] else ()):
+            angle = np.pi + 2 * np.pi * i / len(own)
+            places[names.index(name), :2] += (
+                0.62 * radius * np.array((np.cos(angle), np.sin(angle)))
+            )
+    areas = (HostArea(it.partition(":")[2], centres[i], radius) for i, it in enumerate(members))
+    return places, tuple(areas), float(size)
 
 
 def _spread(i: int, of: int) -> float:

@@ -11,6 +11,7 @@ from controlroom.window.scene.buffers import Floats, lifted
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.comets import LATE_MS
 from controlroom.window.scene.fixed_objects import GAUGE_BODY, GAUGES
+from controlroom.window.scene.hosts import host_labels
 from controlroom.window.scene.incident import ACTUATOR, CENTRE
 from controlroom.window.scene.incident_timing import NEVER, NOT_DONE, UNKNOWN, IncidentTiming
 from controlroom.window.scene.label_layout import (
@@ -37,7 +38,7 @@ from controlroom.window.scene.palette import (
     Colour,
 )
 from engine.stream.labels import phase_label
-from engine.stream.state import AgentRow, Health, ServiceRow
+from engine.stream.state import AgentRow, Health, NodeRole, ServiceRow
 from engine.stream.system_map import status_of
 
 __all__ = ["Label", "PlacedLabel", "labels", "place_labels"]
@@ -55,6 +56,7 @@ def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
         *_agent_labels(frame, eye),
         *_contradictions(frame),
         *_incident(frame, eye),
+        *host_labels(frame.ground, frame.state, eye),
         *_services(frame, eye),
         *_notes(frame),
     ]
@@ -76,7 +78,8 @@ def _agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
         sub, colour = _agent_subtitle(frame, i, row)
         urgent = frame.outside[i] > 0 or (row is not None and row.health is Health.BROKEN)
         anchor, sides = _tuple(frame.agents[i]), _outwards(frame.agents[i], eye)
-        at = f" · {row.place}" if row is not None and row.place else ""
+        host = row.place or (NodeRole.ENGINE if frame.ground.hosts else "") if row else ""
+        at = f" · {host}" if host else ""
         title = f"{look.glyph} {agent}{at}"
         found.append(
             Label(
@@ -248,7 +251,7 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
             continue
         status = HEALTH[row.health]
         well = row.health is Health.OK
-        title = name if well else f"{status.glyph} {name}"
+        title = row.label if well else f"{status.glyph} {row.label}"
         colour = INK if well else status.colour
         sub = _service_subtitle(row)
         found.append(
@@ -293,8 +296,8 @@ def _service_subtitle(row: ServiceRow) -> str:
         words.append(f"{row.errors:.0%} errors")
     if row.mean_ms or row.p95_ms:
         words.append(f"{row.mean_ms or row.p95_ms:.0f} ms")
-    if row.place:
-        words.append(row.place)
+    if row.role:
+        words.append(row.role)
     return row.note or " · ".join(words)
 
 

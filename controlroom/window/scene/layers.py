@@ -14,6 +14,7 @@ from controlroom.window.scene.bands import ArcTable, Bands
 from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
+from controlroom.window.scene.hosts import draw_hosts, services_by_host
 from controlroom.window.scene.map_objects import FloorRows, floor_rows
 from controlroom.window.scene.votes import RoundTally
 from engine.stream.state import ScreenState
@@ -70,17 +71,26 @@ class FleetLayer:
     def follow(self, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the fleet's geometry if the services, their links or the highlighted objects changed."""
         if not self._changed.by(
-            state.services, state.links, state.sites, state.externals, state.map, state.mutes, focus
+            state.services,
+            state.links,
+            state.sites,
+            state.externals,
+            state.map,
+            state.mutes,
+            focus,
+            state.nodes,
+            state.hosts,
         ):
             return
         rows = floor_rows(state)
-        self._stand(rows)
+        self._stand(rows, services_by_host(state))
         plan = self.plan
         dim = np.array([dim_of(focus, f"link:{a}>{b}") for a, b in plan.links])
         self.beads = traffic.beads(plan, rows.links, dim)
         for buffer in (self._bodies, self._links, self._floor, self._crosses):
             buffer.begin()
         traffic.draw_links(plan, rows.links, self._links, dim)
+        draw_hosts(plan, state, self._bands)
         callers = {caller for caller, _ in plan.links}
         fixed_objects.services(
             plan, rows.bodies, callers, self._bodies, self._crosses, self._bands,
@@ -90,12 +100,12 @@ class FleetLayer:
         for buffer in (self._bodies, self._links, self._floor):
             buffer.end()
 
-    def _stand(self, rows: FloorRows) -> None:
+    def _stand(self, rows: FloorRows, hosts: dict[str, tuple[str, ...]]) -> None:
         calls = tuple((row.caller, row.callee) for row in rows.links.values())
-        names = (tuple(rows.bodies), calls)
+        names = (tuple(rows.bodies), calls, hosts)
         if names != self._names:
             self._names = names
-            self.plan = lay_out_fleet(rows.bodies, calls, CurveBuffer.POINTS)
+            self.plan = lay_out_fleet(rows.bodies, calls, CurveBuffer.POINTS, hosts)
 
     def draw(self, t_s: float, splats: PointBuffer, heads: PointBuffer, *, still: bool) -> None:
         """Draw the per-frame parts: the moving traffic and the markers above the services."""

@@ -141,9 +141,10 @@ class SceneModel:
     def show(self, t_s: float, state: ScreenState) -> None:
         """Update the scene's agents, consensus leader and quarantines from a state received at ``t_s``."""
         members = tuple((row.id, row.role) for row in state.agents.values())
-        if members and members != self._cast:
-            self._cast = members
-            self._seats = seats(members[:MAX_AGENTS])
+        hosts = tuple(row.place for row in state.agents.values())
+        if members and (members, hosts) != self._cast:
+            self._cast = (members, hosts)
+            self._seats = seats(members[:MAX_AGENTS], hosts[:MAX_AGENTS])
             number = {role: i for i, (role, _) in enumerate(self._seats.groups)}
             groups = [number[role] for role in self._seats.roles]
             self._messages = MessageTable(

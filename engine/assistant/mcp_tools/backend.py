@@ -22,6 +22,7 @@ from engine.assistant.mcp_tools.structured_results import (
     incident_list_result,
     runbook_search_item,
 )
+from engine.consensus.cluster.instances import entry_named
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -88,7 +89,7 @@ class LedgerToolBackend:
     def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
         """List the newest incidents that match the given filters, one per line."""
         with self._past() as past:
-            _check_service(past, wanted.service)
+            wanted = msgspec.structs.replace(wanted, service=_known_service(past, wanted.service))
             rows = [it for it in self._confirmed(past) if wanted.fits(it)]
         values = _sanitize_struct(incident_list_result(rows, most))
         if not rows:
@@ -136,7 +137,8 @@ class LedgerToolBackend:
         """Search runbooks and past incidents. The best runbook is returned in full."""
         ledger = self._ledger()
         with self._past() as past:
-            _check_service(past, question.service)
+            service = _known_service(past, question.service)
+            question = msgspec.structs.replace(question, service=service)
             incidents = past.all()
         if self._visible is not None:
             question = msgspec.structs.replace(question, source=SearchEntrySource.RUNBOOK)
@@ -179,13 +181,15 @@ class LedgerToolBackend:
             past.close()
 
 
-def _check_service(past: IncidentHistory, name: str) -> None:
-    """Reject an unknown service name, so that a misspelled name does not look like a healthy service."""
+def _known_service(past: IncidentHistory, name: str) -> str:
+    """Return the entry that ``name`` stands for. A misspelled name must not look like a healthy service."""
+    name = spec.name if (spec := entry_named(past.fleet, name)) is not None else name
     known = [it.name for it in past.fleet.service]
     if name and name not in known and not any(name in it.services for it in past.all()):
         raise Malformed(
             f"{name}: no such service; the services are: {', '.join(known[:MAX_LISTED_SERVICES])}"
         )
+    return name
 
 
 def _sanitize_lines(lines: Sequence[str]) -> str:

@@ -4,6 +4,7 @@ import msgspec
 
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import DiagnosticSource, QueryFailed
+from engine.stream.service_names import row_named
 from engine.stream.state import IncidentRow, ScreenState, ServiceRow
 
 MAX_LISTED_SERVICES = 80
@@ -43,10 +44,10 @@ class Moment(msgspec.Struct, frozen=True):
         Raises:
             QueryFailed: There is no such service. A misspelled name must not look like a healthy one.
         """
-        if name not in self.state.services:
+        if (row := row_named(self.state.services, name)) is None:
             known = ", ".join(list(self.state.services)[:MAX_LISTED_SERVICES]) or "not known yet"
             raise QueryFailed(f"{name[:80]!r}: no such service; the services are: {known}")
-        return self.state.services[name]
+        return row
 
     def service_or_all(self, name: str) -> str:
         """Return ``name`` if it is empty or names a service, and raise ``QueryFailed`` otherwise."""

@@ -59,6 +59,7 @@ from engine.summary.formatting import (
 )
 from engine.summary.impact import MAX_GAP_MS
 from engine.summary.model import IncidentSummary, SuspectedCause
+from engine.summary.names import labelled_plan, labelled_signal
 from engine.summary.requested_plans import proposal_origin
 from engine.symptoms.recovery import is_external_caller
 
@@ -389,7 +390,7 @@ def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemS
     cause = with_recorded_exit(cause, gathered.council, gathered.opened_ms)
     reasons = (
         EvidenceItem(
-            text=describe_reason(it),
+            text=describe_reason(replace(it, signal=labelled_signal(gathered.council, it.signal))),
             weight=it.weight_permille / 1_000,
             service=it.signal.service,
             template=it.template,
@@ -460,7 +461,7 @@ def _fix_attempt(
     approved = proposal.approval is not None
     return FixAttempt(
         number=attempt.number,
-        plan=actions_in_words(plan),
+        plan=actions_in_words(labelled_plan(gathered.council, plan)),
         risk=plan.risk,
         accepted_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.ACCEPT),
         rejected_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.REJECT),

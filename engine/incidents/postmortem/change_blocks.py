@@ -43,7 +43,7 @@ def undo_items(account: IncidentSummary) -> Iterator[ActionItem]:
     change = change_to_undo(account)
     if change is None or account.status not in OPERATOR_OWNED_STATUSES:
         return
-    text = f"Undo change {change.short_id} of {change.service}."
+    text = f"Undo change {change.short_id} of {change.label}."
     if change.owner is not None and not change.undo_command:
         text += f" {capitalize_first(manual_undo(change))}."
     yield ActionItem(

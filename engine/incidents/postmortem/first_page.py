@@ -111,7 +111,7 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
         )
     if failed_probes:
         return f"Some users: {failed_probes} of the agents' probes failed."
-    return f"Callers of {account.subject}; there is no data on user impact."
+    return f"Callers of {account.subject_name}; there is no data on user impact."
 
 
 def _how_long(told: Postmortem, at: TimeFormatter) -> str:

@@ -355,7 +355,9 @@ def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -
     line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
     if not heard or (row.finding is not None and row.cause_status == CauseStatus.CONFIRMED):
         return row
-    cause = SuspectedCause(row.service, FaultKind(row.kind), told=row.told, line=line)
+    cause = SuspectedCause(
+        row.service, FaultKind(row.kind), told=row.told, line=line, label=row.label
+    )
     exact = replace(cause, told=heard)
     old, new = (broke(it, over=over) for it in (cause, exact))
     return replace(row, title=row.title.replace(old, new), told=logged_cause_id(exact))

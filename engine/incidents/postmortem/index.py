@@ -27,7 +27,7 @@ from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import IncidentListBuilder
 from engine.stream.past_incidents import PastIncident
 
-CACHE_VERSION = 11
+CACHE_VERSION = 12
 """Version of the cache format. Increase it when the meaning of the rows changes."""
 SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""

@@ -14,6 +14,7 @@ from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.formatting import describe_actions, describe_problem, logged_cause_id
+from engine.summary.names import shared_name
 
 MAX_WORDS = 32
 """Maximum number of searchable texts (notes and log templates) per incident."""
@@ -52,7 +53,10 @@ def row_of(
         *(name for it in signals for name in (it.service, it.caller) if name),
     )
     templates = (it.template for suspect in suspects[:1] for it in suspect.evidence if it.template)
+    spec = council.manifest.spec(best.service) if council and best else None
     return PastIncident(
+        shared_name=shared_name(council.manifest, spec.name) if council and spec else "",
+        node=spec.place if spec else "",
         key=incident.key,
         title=describe_problem(account),
         status=incident.status,

@@ -36,6 +36,7 @@ from engine.stream.state import TimelineEntry
 from engine.summary.builder import EvidenceClassifier, classify_template, describe_hypothesis
 from engine.summary.formatting import broke
 from engine.summary.model import CALLED
+from engine.summary.names import labelled, labelled_anomaly, labelled_plan
 
 MERGE_WITHIN_MS = 10_000
 """Identical statements within this time are merged into one line."""
@@ -128,7 +129,7 @@ def phrase_of(  # noqa: C901 -- one case for each operation
         return ""
     match operation:
         case IncidentOpened(key, anomalies) if key == incident.key:
-            seen = [describe_observed_anomaly(it) for it in anomalies]
+            seen = [describe_observed_anomaly(labelled_anomaly(council, it)) for it in anomalies]
             more = (
                 f" and {len(seen) - MAX_ANOMALIES} more anomalies"
                 if len(seen) > MAX_ANOMALIES
@@ -138,15 +139,16 @@ def phrase_of(  # noqa: C901 -- one case for each operation
         case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
             if (cause := describe_hypothesis(first, council, reads)).is_requested_undo:
                 return f"recorded that {broke(cause, over=True)}"
-            return f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)}"
+            suspected = describe_hypothesis(labelled(council, first), None, reads)
+            return f"suspected that {broke(suspected, over=True)}"
         case PlanProposed(key, _, plan) if key == incident.key:
-            return f"proposed to {actions_in_words(plan)}"
+            return f"proposed to {actions_in_words(labelled_plan(council, plan))}"
         case IncidentDeclared() if happening.incident == incident.key:
             return f"declared a SEV{operation.severity} incident: {operation.title}"
         case SeveritySet() if operation.incident == incident.key:
             return f"set the severity to SEV{operation.severity}"
         case PlanRequested() if happening.incident == incident.key:
-            return f"requested to {actions_in_words(operation.plan)}"
+            return f"requested to {actions_in_words(labelled_plan(council, operation.plan))}"
         case ExternalNoteAdded() if operation.incident == incident.key and operation.person:
             return f"recorded a note from {_person(operation)}: {operation.text}"
         case IncidentAcknowledged() if operation.incident == incident.key and operation.person:
@@ -156,7 +158,7 @@ def phrase_of(  # noqa: C901 -- one case for each operation
                 f"sent a page via {next((it.text for it in operation.facts), 'an unknown channel')}"
             )
         case StepExecuted():
-            return _describe_action(operation, incident)
+            return _describe_action(operation, incident, council)
         case _:
             return ""
 
@@ -166,12 +168,14 @@ def _person(said: ExternalNoteAdded | IncidentAcknowledged) -> str:
     return f"{said.person} ({said.way})" if said.way else said.person
 
 
-def _describe_action(acted: StepExecuted, incident: IncidentLifecycleState) -> str:
+def _describe_action(
+    acted: StepExecuted, incident: IncidentLifecycleState, council: IncidentStateMachine | None
+) -> str:
     for attempt in incident.attempts:
         certificate = attempt.certificate
         if certificate is None or certificate_digest(certificate.body) != acted.certificate:
             continue
-        action = certificate.plan.actions[acted.step]
+        action = labelled(council, certificate.plan.actions[acted.step])
         if acted.outcome is OutcomeKind.DONE:
             run = (
                 f" (now {describe_process_instance(acted.generation)})" if acted.generation else ""

@@ -1,7 +1,10 @@
 """Finds the plan that an API client means, and reports the votes on it. No I/O."""
 
+from msgspec.structs import replace
+
 from engine.agents.fixes.manual_actions import offered_plans
 from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.instances import entry_named
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, PlanRequest
 from engine.core.codec import Malformed, encode
@@ -29,6 +32,8 @@ def prepare_plan(
     Raises:
         Malformed: No open incident or not exactly one action matches. The message lists the choices.
     """
+    if (spec := entry_named(machine.manifest, query.service)) is not None:
+        query = replace(query, service=spec.name)
     incident = _find_incident(query, machine)
     offered = offered_plans(query.service, machine, window, now_ms, by_operator=False)
     if not offered.plans:

@@ -17,6 +17,7 @@ from engine.consensus.cluster.findings import (
     OrchestratorFinding,
     remedy_for_finding,
 )
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.incident_history import incident_in
@@ -48,6 +49,7 @@ from engine.summary.builder import (
 )
 from engine.summary.formatting import logged_cause_id
 from engine.summary.model import SuspectedCause
+from engine.summary.names import label, labelled
 from engine.symptoms.backlogs import growing_queue
 from engine.symptoms.probe_evidence import services_blocking_users
 from engine.symptoms.suppression import is_stopped, restart_block_reason
@@ -241,10 +243,12 @@ def _execution_failure(incident: IncidentLifecycleState) -> str:
     return ""
 
 
-def _executed_fixes(incident: IncidentLifecycleState) -> str:
+def _executed_fixes(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine | None = None
+) -> str:
     """List the actions that were executed, as in ``restart web and to restart db``."""
     done = (
-        action_in_words(action)
+        action_in_words(labelled(machine, action))
         for attempt in incident.attempts
         if attempt.certificate is not None
         for step, action in enumerate(attempt.certificate.plan.actions)
@@ -260,16 +264,18 @@ def _with_failed_fixes(
     council: IncidentStateMachine,
 ) -> EscalationAlarm:
     """Add the fixes that did not help, and where to look next, to ``alarm``."""
-    done = _executed_fixes(incident)
+    done = _executed_fixes(incident, council)
     if not done:
         return alarm
     quoted = (it for it in best.evidence if not cited_change(it))
-    called = [it.callee for it in council.manifest.call if it.caller == best.service]
+    called = [
+        label(council, it.callee) for it in council.manifest.call if it.caller == best.service
+    ]
     below = f" and of its dependencies: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
     return msgspec.structs.replace(
         alarm,
         why=f"{FIX_FAILED_PREFIX} {done}",
-        remedy=f"check the log of {best.service}{below}",
+        remedy=f"check the log of {label(council, best.service)}{below}",
         line=next((it.template for it in quoted if it.template and not incident_in(it)), ""),
     )
 
@@ -305,7 +311,7 @@ def _with_cause(
     is_explained |= by_orchestrator is not None or best.kind in _CHANGE_FAULTS
     # A wait for a named address explains a log line about busy workers or timeouts.
     if doubt is not None and not why_not and (doubt.reason == WAITS_FOR_PEER or not is_explained):
-        why = f"a restart of {best.service} is unlikely to help, because {doubt.why}"
+        why = f"a restart of {_name(best, window)} is unlikely to help, because {doubt.why}"
         return msgspec.structs.replace(alarm, why=why, remedy=doubt.next_step)
     # If a restart has already failed, a cause that a restart would fix is not the explanation.
     if cause is not None and not (cause.restart_mends and _executed_fixes(incident)):
@@ -319,34 +325,39 @@ def _with_cause(
     return _with_current_state(alarm, best, window, now_ms)
 
 
+def _name(best: Hypothesis, window: SlidingWindow | None) -> str:
+    return best.service if window is None else label_of(window.manifest, best.service)
+
+
 def _with_current_state(
     alarm: EscalationAlarm, best: Hypothesis, window: SlidingWindow | None, now_ms: int
 ) -> EscalationAlarm:
     """Return the alarm with what the suspect's state shows, for a failure without a known cause."""
     template = best.evidence[0].template if best.evidence else ""
+    name = _name(best, window)
     waits = restart_block_reason(window, best.service, now_ms) if window is not None else ""
     if waits:
-        why = f"{best.service} is not restarted because {waits}"
+        why = f"{name} is not restarted because {waits}"
         is_there = window is None or not is_stopped(window, best.service)
-        remedy = f"check the log of {best.service}" if is_there else ""
+        remedy = f"check the log of {name}" if is_there else ""
         return msgspec.structs.replace(alarm, why=why, remedy=remedy)
     if window is not None and growing_queue(window, best.service, now_ms):
         return msgspec.structs.replace(
             alarm,
             why="the service's backlog keeps growing",
-            remedy=f"check what {best.service} is waiting for; if it is just stuck, restart it",
+            remedy=f"check what {name} is waiting for; if it is just stuck, restart it",
         )
     if window is not None and best.service in services_blocking_users(window, now_ms):
         return msgspec.structs.replace(
             alarm,
             why="the service is running, but requests to it hang",
             remedy=(
-                f"check whether {best.service} is waiting for a lock or another service; if "
+                f"check whether {name} is waiting for a lock or another service; if "
                 "it is just stuck, restart it"
             ),
         )
     if template and best.evidence[0].signal.kind is SignalKind.LOGS and not alarm.line:
-        remedy = f"check the log of {best.service}"
+        remedy = f"check the log of {name}"
         why = "the service keeps failing and logs an error"
         return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=template)
     if window is not None and not window.cadence.status_ms and window.status(best.service) is None:

@@ -13,6 +13,7 @@ from engine.core.installation import COMMAND
 from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
 from engine.incidents.views.commands import proposal_to_show
 from engine.incidents.views.later_text import format_utc_time
+from engine.summary.names import command_name, label
 from engine.summary.requested_plans import RequestStage, request_progress
 
 UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
@@ -46,15 +47,17 @@ def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMach
             else ""
         )
         return (
-            f"{service} is in a maintenance window{until}; to end it, run {COMMAND} "
-            f"maintenance end {service}"
+            f"{label(council, service)} is in a maintenance window{until}; to end it, run {COMMAND} "
+            f"maintenance end {command_name(council.manifest, service)}"
         )
     if council.frozen:
         return f"all automation is frozen; to resume, run {COMMAND} unfreeze"
     live = incident.attempt.live
     is_due = live is not None and (live.approval or incident.status is IncidentStatus.PROPOSED)
     if live is not None and is_due and (busy := busy_sibling(council, incident, live.plan)):
-        return f"the plan waits for the fix of {busy}, another instance of the service"
+        return (
+            f"the plan waits for the fix of {label(council, busy)}, another instance of the service"
+        )
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         return approval_reason(incident, council)
     if incident.status in UNDER_WAY and incident.attempt.why_not:
@@ -69,8 +72,8 @@ def instance_reason(incident: IncidentLifecycleState, council: IncidentStateMach
         return f"the plan did not finish; {last.why_not}"
     if last is not None and (drains := active_drains(last)):
         return (
-            f"{drains[0].service} is out of the rotation of {drains[0].target.name} and needs a "
-            "repair; it is put back when it is healthy again"
+            f"{label(council, drains[0].service)} is out of the rotation of {drains[0].target.name} "
+            "and needs a repair; it is put back when it is healthy again"
         )
     return agreed_obstacle(incident, council)
 

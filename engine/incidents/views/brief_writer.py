@@ -112,9 +112,9 @@ class BriefWriter:
         if suspect and suspect.health is Health.BROKEN and suspect.note and not summary.is_over:
             # The note already ends with the failed check, if there is one.
             checks = [
-                it for it in checks if it.removeprefix(f"{suspect.name} ") not in suspect.note
+                it for it in checks if it.removeprefix(f"{suspect.label} ") not in suspect.note
             ]
-            checks.insert(0, f"Status of {suspect.name}: {suspect.note}")
+            checks.insert(0, f"Status of {suspect.label}: {suspect.note}")
         charted = impact_service(summary, machine.manifest, state.trends)
         context = BriefContext(
             now_ms=now_ms,

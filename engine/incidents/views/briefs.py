@@ -45,7 +45,7 @@ from engine.summary.formatting import (
     with_repeat_counts,
 )
 from engine.summary.model import IncidentSummary, PrecedingChange
-from engine.summary.names import command_name, label
+from engine.summary.names import command_name, label, labelled_plan
 from engine.summary.phrases import UNNAMED_ALERT
 from engine.summary.requested_plans import proposal_origin
 
@@ -329,7 +329,7 @@ def _proposal(
         return ()
     first = f"Proposed by {origin.proposer}"
     if fix_to_show(incident, machine) is None and (request := machine.current_request(incident)):
-        first += f": {actions_in_words(request.plan)}"
+        first += f": {actions_in_words(labelled_plan(machine, request.plan))}"
     return tuple(filter(None, (first, *origin.votes, origin.text)))
 
 

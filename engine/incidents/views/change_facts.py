@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
@@ -74,7 +75,7 @@ def undo_step(account: IncidentSummary) -> str:
         )
     if len(change.undo_command) > MAX_HEADLINE_COMMAND:
         return f"run the undo command that {COMMAND} change show {change.short_id} prints"
-    return to_plain_line(manual_undo(change)) or _undo_by_id(change.short_id, change.service)
+    return to_plain_line(manual_undo(change)) or _undo_by_id(change.short_id, change.label)
 
 
 def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> EscalationAlarm:
@@ -89,7 +90,8 @@ def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> E
     for cited in cited_changes(incident, machine.genesis.f):
         agreed = find_change(machine, Digest(bytes.fromhex(cited)))
         if agreed is not None and not (agreed.reverted_by or agreed.record.service in refused):
-            return replace(alarm, remedy=_undo_by_id(cited[:SHORT_ID_CHARS], agreed.record.service))
+            service = label_of(machine.manifest, agreed.record.service)
+            return replace(alarm, remedy=_undo_by_id(cited[:SHORT_ID_CHARS], service))
     return alarm
 
 

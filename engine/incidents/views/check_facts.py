@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.notify.engine_status import NotificationField
 from engine.summary.model import IncidentSummary
@@ -19,13 +20,13 @@ def failed_checks(
     Yield nothing if no check failed.
     """
     suspects = account.suspects[:1]
-    found = [f"{it.service} {it.check}" for it in suspects if it.check]
+    found = [f"{it.name} {it.check}" for it in suspects if it.check]
     if window is not None:
         services: set[str] = {it.signal.service for it in incident.anomalies}
         services.update(it.service for it in suspects)
         is_about_users = bool(account.felt.subject) and not account.felt.is_kept
         found += [
-            f"{it.service} {it.text}"
+            f"{label_of(window.manifest, it.service)} {it.text}"
             for it in window.check_failures.current()
             if (it.service in services or (it.check == PROBE and is_about_users))
             and not _is_outdated(it, window)

@@ -3,7 +3,10 @@
 import shlex
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.types import (
@@ -27,6 +30,7 @@ from engine.remediation.resources.bindings import (
     describe_adjustment,
 )
 from engine.remediation.user_actions import BindingsWithActions
+from engine.summary.names import labelled
 
 NO_BINDINGS: Mapping[str, Binding] = {}
 
@@ -52,7 +56,11 @@ def describe_plan_commands(
         exactly = settings_command(action, resources)
         spec = fleet.spec(action.service) if fleet is not None else None
         node = f" on node {spec.place}" if spec is not None and spec.place else ""
-        steps.append(f"{action_in_words(action)}{node}{f': {exactly}' if exactly else ''}")
+        if fleet is not None and (name := label_of(fleet, action.service)) != action.service:
+            words = action_in_words(replace(action, service=name))
+        else:
+            words = f"{action_in_words(action)}{node}"
+        steps.append(f"{words}{f': {exactly}' if exactly else ''}")
     return ", then ".join(steps)
 
 
@@ -115,5 +123,5 @@ def describe_proposed_fix(
         return ""
     sure = f"{proposal.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents agree"
     if incident.last_conclusive_diagnosis is not None:
-        sure += f", {hypothesis_in_words(proposal.plan.hypothesis)}"
+        sure += f", {hypothesis_in_words(labelled(council, proposal.plan.hypothesis))}"
     return f"would {describe_plan_commands(proposal.plan, resources, council.manifest)} ({sure})"

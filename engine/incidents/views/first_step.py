@@ -12,6 +12,7 @@ from engine.notify.engine_status import EscalationAlarm
 from engine.remediation.orchestrators.kubernetes.owners import owner_source
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.summary.actions import failed_actions
+from engine.summary.names import label, with_node
 from engine.summary.phrases import join_with_and
 from engine.symptoms.clean_exits import has_quit
 from engine.symptoms.suppression import is_stopped
@@ -48,28 +49,28 @@ def with_first_step(
         return alarm
     signs = [it.signal.service for it in incident.anomalies]
     service = alarm.service or next(iter(signs), ServiceName(""))
+    name = label(council, service)
     if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
         status = window.status(service) if window is not None else None
         is_running = status is not None and status.alive
         remedy = (
-            f"check why the fix for {service} could not be applied, and apply it manually"
+            f"check why the fix for {name} could not be applied, and apply it manually"
             if is_running
-            else f"check the log of {service}, which failed to start"
+            else f"check the log of {name}, which failed to start"
         )
     elif window is not None and _needs_manual_start(window, service, now_ms):
         binding = resources.get(service)
-        spec = council.manifest.spec(service)
-        remedy = f"start {service}" + (f" on node {spec.place}" if spec and spec.place else "")
+        remedy = f"start {with_node(council.manifest, service)}"
         if isinstance(binding, LocalBinding):
             line = binding.resume_line if is_stopped(window, service) else binding.start_line
             remedy = f"{remedy}: {line}" if line else remedy
             state = window.changes.state(service)
             if state is not None and state.owner is not None and is_stopped(window, service):
-                remedy = f"start {service} by raising its replicas in {owner_source(state.owner)}"
+                remedy = f"start {name} by raising its replicas in {owner_source(state.owner)}"
     elif lost is not None:
         remedy = describe_plan_commands(lost.plan, resources, council.manifest)
     elif alarm.service or not service:
-        remedy = f"check the log of {service}" if service else ""
+        remedy = f"check the log of {name}" if service else ""
     else:
         remedy = _check_dependencies_hint(service, council)
     return msgspec.structs.replace(alarm, remedy=remedy)
@@ -81,7 +82,7 @@ def _check_dependencies_hint(service: ServiceName, council: IncidentStateMachine
     for caller in found:
         callees = (it.callee for it in council.manifest.call if it.caller == caller)
         found += [it for it in dict.fromkeys(callees) if it not in found]
-    named = found[:MAX_NAMED_SERVICES]
+    named = [label(council, it) for it in found[:MAX_NAMED_SERVICES]]
     return f"check the log{'s' if len(named) > 1 else ''} of {join_with_and(named)}"
 
 

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec.structs import replace
 
 from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
 from engine.consensus.state_machine.action_results import actions_to_undo, attempt_to_undo
 from engine.consensus.state_machine.incident_opening import MAX_DECLARED, MAX_OPEN_INCIDENTS
@@ -33,6 +34,7 @@ from engine.stream.state import IncidentRow
 from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.exits import with_observed_exits, with_recorded_exit
 from engine.summary.formatting import broke, describe_problem
+from engine.summary.names import label, labelled
 from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -157,7 +159,7 @@ def incident_row(
         attempt=incident.attempt.number,
         opened_ms=opened_ms,
         closed_ms=story.closed_ms.get(incident.key, 0),
-        hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
+        hypotheses=tuple(hypothesis_in_words(labelled(council, it)) for it in hypotheses),
         suspect=best.service if best is not None else "",
         cause_status=account.cause_status,
         cause=broke(best, over=account.is_over) if best is not None else "",
@@ -209,7 +211,7 @@ def _waiting(
     """
     service = council.worked_on(incident)
     if service is not None:
-        return f"none: {service} is in a maintenance window"
+        return f"none: {label(council, service)} is in a maintenance window"
     why = why_no_plan(incident, window, now_ms)
     return f"none yet: {why}" if why else ""
 
@@ -223,11 +225,15 @@ def why_no_plan(incident: IncidentLifecycleState, window: SlidingWindow | None, 
         status = window.status(it.service)
         is_waiting = not incident.attempt.proposals and status is not None and status.alive
         if is_waiting and (unsaved := window.checks.unsaved.get(it.service)):
-            return f"{it.service} is not restarted automatically because {unsaved.rstrip('.')}"
+            name = label_of(window.manifest, it.service)
+            return f"{name} is not restarted automatically because {unsaved.rstrip('.')}"
     why = next(
         (restart_block_reason(window, it.service, now_ms) for it in diagnosed.hypotheses[:1]), ""
     )
-    return f"{diagnosed.hypotheses[0].service} is not restarted because {why}" if why else ""
+    if not why:
+        return ""
+    name = label_of(window.manifest, diagnosed.hypotheses[0].service)
+    return f"{name} is not restarted because {why}"
 
 
 def _blast_radius(plan: RemediationPlan) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from engine.stream.briefs import FixStep
 from engine.stream.changes import ShownChange
 from engine.summary.formatting import capitalize_first
 from engine.summary.guarded_phrases import irreversibility_warning
+from engine.summary.names import label, labelled
 from engine.summary.phrases import describe_action, join_with_and
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -68,7 +69,7 @@ def plan_details(
             )
             for it in plan.actions
         ),
-        risk=f"{_risk_level(plan)}. {irreversible or 'This fix can be undone.'}",
+        risk=f"{_risk_level(plan, machine)}. {irreversible or 'This fix can be undone.'}",
         warnings=warnings,
         warning_line=" ".join(filter(None, (irreversible, *warnings))),
     )
@@ -80,8 +81,9 @@ def undo_steps(
     """Describe the steps of an undo, with their commands, for the person who confirms it."""
     return tuple(
         FixStep(
-            capitalize_first(undo_in_words(it)),
-            f"restore the state {it.restored.hex()[:8]} of {it.service} from before the fix"
+            capitalize_first(undo_in_words(labelled(machine, it))),
+            f"restore the state {it.restored.hex()[:8]} of {label(machine, it.service)} "
+            "from before the fix"
             if isinstance(it, RevertChange)
             else step_command(it, machine, resources),
             _host_of(it, machine, resources, ENGINE_HOST),
@@ -100,7 +102,7 @@ def _step_text(
         step = msgspec.structs.replace(plan, actions=(action,))
         if text := describe_undo_plan(step, machine, changes):
             return text
-    return describe_action(action, over=False)
+    return describe_action(labelled(machine, action), over=False)
 
 
 def _host_of(
@@ -112,9 +114,9 @@ def _host_of(
     return spec.place if spec is not None and spec.place else own
 
 
-def _risk_level(plan: RemediationPlan) -> str:
+def _risk_level(plan: RemediationPlan, machine: IncidentStateMachine) -> str:
     targets = {it.service for it in plan.actions}
-    others = [it for it in plan.reached if it not in targets]
+    others = [label(machine, it) for it in plan.reached if it not in targets]
     more = len(others[MAX_REACHED:]) + plan.reached_unnamed
     named = [*others[:MAX_REACHED], *([f"{more} more"] if more else [])]
     reach = f"; it also affects {join_with_and(named)}" if named else ""

@@ -71,6 +71,7 @@ from engine.summary.formatting import (
 )
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
+from engine.summary.names import command_name, label, labelled
 from engine.summary.phrases import UNNAMED_ALERT, describe_action
 from engine.summary.requested_plans import proposal_origin
 from engine.telemetry.sliding_window import SlidingWindow
@@ -255,9 +256,9 @@ def _build_failure(
         if stage is NotificationStage.MENDING and _is_fixed_unattended(incident):
             # No request for approval has paged anybody.
             stage = NotificationStage.PEOPLE
-            service = account.suspects[0].service if account.suspects else incident.subject
+            service = account.suspects[0].name if account.suspects else account.subject_name
             step = f"Check the log of {service} for why the fault has returned after its fix"
-    joined = joined_subjects(incident, council)
+    joined = [label(council, it) for it in joined_subjects(incident, council)]
     more = f" (and {len(joined)} more service{'s' if len(joined) > 1 else ''})" if joined else ""
     facts = [
         *change_facts(account, is_for_person=stage is NotificationStage.PEOPLE),
@@ -364,7 +365,9 @@ def _impact(
             "; ".join(map(strip_measurements, signs) if describe_impact(account) else signs),
         )
     subject = council.manifest.objective.subject
-    callers = council.manifest.callers_of(incident.subject)[:MAX_NAMED]
+    callers = [
+        label(council, it) for it in council.manifest.callers_of(incident.subject)[:MAX_NAMED]
+    ]
     if account.felt.subject or incident.subject == subject:
         yield NotificationField(
             FieldLabel.AFFECTED,
@@ -374,7 +377,7 @@ def _impact(
         is_one = len(callers) == 1 and callers[0] != EXTERNAL_CALLER
         yield NotificationField(
             FieldLabel.AFFECTED,
-            f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {incident.subject}",
+            f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {account.subject_name}",
         )
 
 
@@ -487,7 +490,7 @@ def _activity(
 ) -> str:
     """Return what Incident Commander is doing about ``incident``, or why it is not fixing it."""
     if (service := council.worked_on(incident)) is not None:
-        return f"is waiting: {service} is in a maintenance window"
+        return f"is waiting: {label(council, service)} is in a maintenance window"
     if has_recovery_status(council, incident.key, RecoveryStatus.AWAITED):
         return "cannot verify a recovery yet: too few requests have arrived where requests failed"
     if council.frozen:
@@ -513,12 +516,14 @@ def _progress(incident: IncidentLifecycleState, council: IncidentStateMachine) -
         return f"is waiting: {held}"
     step = _PROGRESS_TEXTS.get(incident.status, "is working on it")
     chosen = incident.attempt.live if incident.status in _PLAN_CHOSEN else None
-    detail = held or (_plan_steps(chosen) if chosen is not None else "")
+    detail = held or (_plan_steps(chosen, council) if chosen is not None else "")
     return f"{step}: {detail}" if detail else step
 
 
-def _plan_steps(proposal: ProposalState) -> str:
-    return ", then ".join(describe_action(it, over=False) for it in proposal.plan.actions)
+def _plan_steps(proposal: ProposalState, council: IncidentStateMachine) -> str:
+    return ", then ".join(
+        describe_action(labelled(council, it), over=False) for it in proposal.plan.actions
+    )
 
 
 def _is_awaiting_person(incident: IncidentLifecycleState, stage: NotificationStage) -> bool:
@@ -545,7 +550,7 @@ def _first_step(
         return ""
     proposal = proposal_to_show(incident, council)
     if proposal is not None and _is_awaiting_person(incident, stage):
-        plan = undone or _plan_steps(proposal)
+        plan = undone or _plan_steps(proposal, council)
         return (
             f"Approval required: {plan}"
             if stage is NotificationStage.ASKS
@@ -560,7 +565,7 @@ def _first_step(
         return f"{RUN_PREFIX}{command}"
     if alarm is not None and alarm.remedy:
         return capitalize_first(alarm.remedy)
-    return f"Check {account.suspects[0].service} first" if account.suspects else ""
+    return f"Check {account.suspects[0].name} first" if account.suspects else ""
 
 
 def _suggested_actions(
@@ -584,7 +589,7 @@ def _suggested_actions(
                 f"press a to approve or r to reject in the console. To open it, run {CONSOLE}",
             )
         else:
-            service = proposal.plan.actions[0].service
+            service = command_name(council.manifest, proposal.plan.actions[0].service)
             again = f"To be asked for approval next time, run {COMMAND} policy trust {service} ask"
             yield NotificationField(FieldLabel.NEXT_STEP, f"apply the plan manually. {again}")
         return
@@ -613,7 +618,6 @@ def _plan(
     yield NotificationField("Plan", undone or details.line)
     if warning := details.warning_line:
         yield NotificationField("Warning", warning)
-    yield NotificationField(
-        FieldLabel.BLAST_RADIUS, f"{', '.join(plan.reached[:MAX_NAMED]) or 'nothing else'}{more}"
-    )
+    reached = ", ".join(label(council, it) for it in plan.reached[:MAX_NAMED])
+    yield NotificationField(FieldLabel.BLAST_RADIUS, f"{reached or 'nothing else'}{more}")
     yield NotificationField(FieldLabel.DIGEST, plan_digest(plan).hex()[:12])

@@ -9,6 +9,7 @@ from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
 from engine.stream.changes import ShownChange
 from engine.summary.change_text import change_statement, shared_edits
+from engine.summary.names import with_node
 from engine.summary.phrases import join_with_and
 
 MAX_NAMED_EDITS = 3
@@ -35,7 +36,7 @@ def describe_undo_plan(
     named = phrases[:MAX_NAMED_EDITS]
     if more := len(phrases) - len(named):
         named.append(f"undo {more} more change{'s' * (more > 1)}")
-    services = [_with_node(it.service, machine) for it in reverts]
+    services = [with_node(machine.manifest, it.service) for it in reverts]
     has_migration = any(it.has_migration for it in reverts)
     schema = ", but keep the changed database schema" if has_migration else ""
     secrets = " (restores earlier secrets)" if any(it.restores_secret for it in reverts) else ""
@@ -52,10 +53,5 @@ def _undo_phrase(change: ShownChange) -> str:
     # A summary that goes on after the versions is about more than this one part.
     if old and new and change.summary.removesuffix(".").endswith(f" to {change.new_version}"):
         return f"roll {name} back from {new} to {old}"
-    summary = change_statement(change).removeprefix(f"{change.service}: ")
+    summary = change_statement(change).removeprefix(f"{change.label}: ")
     return f"undo “{to_plain_line(summary, MAX_EDIT_CHARS)}”"
-
-
-def _with_node(service: str, machine: IncidentStateMachine) -> str:
-    spec = machine.manifest.spec(service)
-    return f"{service} on node {spec.place}" if spec is not None and spec.place else service

@@ -47,7 +47,7 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
         if incident is None or incident.status.is_closed:
             return UndoProgress(UndoStage.DONE, f"Change {change.short_id} is undone.", key)
         if incident.status.is_automatic:
-            message = f"The earlier state is restored. Checking that {change.service} works."
+            message = f"The earlier state is restored. Checking that {change.label} works."
             return UndoProgress(UndoStage.CHECKING, message, key)
         message = f"Change {change.short_id} is undone, but the incident is still open.{details}"
         return UndoProgress(UndoStage.DONE, message, key)
@@ -56,8 +56,8 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
         return UndoProgress(UndoStage.NOT_DONE, message, key)
     if change.service in machine.planned:
         message = (
-            f"{change.service} is in a maintenance window. To end it, run: {COMMAND} maintenance "
-            f"end {change.service}"
+            f"{change.label} is in a maintenance window. To end it, run: {COMMAND} maintenance "
+            f"end {change.command_name}"
         )
         return UndoProgress(UndoStage.NOT_DONE, message, key)
     if incident is None:
@@ -70,8 +70,8 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
         return UndoProgress(UndoStage.NEEDS_APPROVAL, message, key)
     if incident.status is IncidentStatus.OBSERVED:
         message = (
-            f"The policy only observes {change.service}. To be asked for approval, run: {COMMAND} "
-            f"policy trust {change.service} ask"
+            f"The policy only observes {change.label}. To be asked for approval, run: {COMMAND} "
+            f"policy trust {change.command_name} ask"
         )
         return UndoProgress(UndoStage.NOT_DONE, message, key)
     held = blocking_reason(incident, machine)
@@ -89,7 +89,7 @@ def undo_obstacle(change: ShownChange, reports: ChangeReports, now_ms: int) -> s
     Such a request would stay in the ledger, and might take effect when nobody expects it.
     """
     if not reports.is_current(change.service, now_ms):
-        return f"The machine of {change.service} does not report changes. Run: {COMMAND} doctor"
+        return f"The machine of {change.label} does not report changes. Run: {COMMAND} doctor"
     wanted = bytes.fromhex(change.id)
     measured = (reports.readings(it.id) for it in reports.of(change.service))
     readings = next((it for it in measured if it is not None and wanted in it.changes), None)
@@ -100,7 +100,7 @@ def undo_obstacle(change: ShownChange, reports: ChangeReports, now_ms: int) -> s
         or f"restore the earlier state yourself. For the diff, run: {COMMAND} change show {change.short_id}"
     )
     if not change.loaded_ms:
-        return f"{change.service} has not loaded the change, so it has no effect yet. To discard it, {manual}"
+        return f"{change.label} has not loaded the change, so it has no effect yet. To discard it, {manual}"
     if readings is None and now_ms - change.loaded_ms < MEASURED_WITHIN_MS:
         return "The agents have not received the change yet. Try again in a few seconds."
     why = "A newer change has followed it" if readings else "The agents no longer watch it"
