@@ -250,7 +250,7 @@ class AgentPlanner:
             yield from self._judge_recovered(incident, now)
             return
         choice = self._proposals.choose(incident, now)
-        yield from self._proposals.report_obstacle(incident, choice)
+        yield from self._proposals.report_obstacle(incident, choice, now)
         waits = (self._diagnoser.decision_of(incident).wait, choice.wait)
         if incident.status.is_automatic and any(it and it.pauses_timeouts for it in waits):
             self._stopwatch.begin_anew(incident, now)

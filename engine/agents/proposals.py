@@ -119,12 +119,13 @@ class ProposalHandler:
         return choose_fix(self._view(incident, now), self._stopwatch, now)
 
     def report_obstacle(
-        self, incident: IncidentLifecycleState, choice: FixChoice
+        self, incident: IncidentLifecycleState, choice: FixChoice, now: Now
     ) -> Iterator[Operation]:
         """Yield why this agent withholds its plan, so that the escalation can give the reason."""
         if choice.withheld is None or not self._machine.law.catalogue.allows(AttributeReported):
             return
-        value = (str(incident.attempt.number), *obstacle_ids(choice.withheld, self._machine))
+        ids = obstacle_ids(choice.withheld, self._machine, self._window, now.unix_ms)
+        value = (str(incident.attempt.number), *ids)
         if self._once(OBSTACLE, incident.key, *value):
             yield AttributeReported(incident.key, OBSTACLE, value)
 

@@ -2,7 +2,7 @@
 
 from engine.consensus.cluster.generic_actions import is_exhausted_restart
 from engine.consensus.cluster.instances import label_of, siblings_of
-from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, unrunnable_reason
+from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, is_rolling, unrunnable_reason
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.attributes import agreed_attribute
 from engine.core.types import (
@@ -43,18 +43,21 @@ def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
 def plan_obstacle(
     plan: RemediationPlan, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
 ) -> str:
-    """Return why ``plan`` cannot or must not begin, or "". Its later steps are checked in their turn."""
-    is_blocked = unrunnable_reason(plan, machine.manifest, machine.law.catalogue) or (
-        is_last_healthy(plan.actions[0], window, now_ms)
-    )
-    return _describe(obstacle_ids(plan, machine), machine) if is_blocked else ""
+    """Return why ``plan`` cannot or must not begin, or ""."""
+    return _describe(obstacle_ids(plan, machine, window, now_ms), machine)
 
 
-def obstacle_ids(plan: RemediationPlan, machine: IncidentStateMachine) -> tuple[str, ...]:
-    """Return the obstacle of a plan that has one, as the ledger stores it."""
-    if unrunnable_reason(plan, machine.manifest, machine.law.catalogue):
+def obstacle_ids(
+    plan: RemediationPlan, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+) -> tuple[str, ...]:
+    """Return the obstacle of a plan as the ledger stores it, or nothing if it has none."""
+    fleet, catalogue = machine.manifest, machine.law.catalogue
+    if unrunnable_reason(plan, fleet, catalogue):
         return (_SEVERAL_NODES,)
-    return (_LAST_HEALTHY, plan.actions[0].service)
+    # Only the later steps of a rolling plan are checked in their turn.
+    actions = plan.actions[:1] if is_rolling(plan, fleet, catalogue) else plan.actions
+    last = next((it for it in actions if is_last_healthy(it, window, now_ms)), None)
+    return () if last is None else (_LAST_HEALTHY, last.service)
 
 
 def agreed_obstacle(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:

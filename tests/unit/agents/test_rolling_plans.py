@@ -22,6 +22,7 @@ from engine.core.types import (
     ChangeKind,
     InstanceId,
     RestartService,
+    StartService,
     StepCleared,
     UndoRequested,
 )
@@ -103,6 +104,18 @@ def test_the_voters_reject_a_restart_of_the_last_healthy_instance(tmp_path: Path
     assert "last healthy" in plan_obstacle(
         proposal.plan, hosts.council, hosts.windows[0], hosts.now_ms
     )
+
+
+def test_a_later_action_on_the_same_node_spares_the_last_healthy_instance(tmp_path: Path) -> None:
+    hosts = Hosts(tmp_path, 2)
+    first, second = hosts.names
+    hosts.silent = {second}
+    hosts.run(20)
+    harmless = StartService(first, hosts.now_ms)
+    plan = hosts.plan(RestartService(first, FIRST))
+    plan = replace(plan, actions=(harmless, *plan.actions))
+    reason = plan_obstacle(plan, hosts.council, hosts.windows[0], hosts.now_ms)
+    assert "shop on h0, which is the last healthy" in reason
 
 
 def test_no_instance_is_protected_when_all_fail(tmp_path: Path) -> None:
