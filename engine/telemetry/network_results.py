@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 
 from engine.checks.model import MAX_FINDINGS, CheckFinding, CheckReport
-from engine.checks.network.verdicts import Machine, network_findings
+from engine.checks.network.catalogue import PATH_BROKEN
+from engine.checks.network.verdicts import CONFIRM_MS, Machine, network_findings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import ENGINE_NODE
 
@@ -19,6 +20,8 @@ class NetworkResults:
         """Each with the node that it is about."""
         self._engine_name = ENGINE_NODE
         self._compared_ms = 0
+        self._doubted_ms: dict[tuple[str, str], int] = {}
+        """By node and unreached service, when the path was last seen not to be at fault. 0 if it is."""
 
     def update(
         self, reports: Mapping[str, tuple[int, CheckReport]], manifest: Manifest, now_ms: int
@@ -30,7 +33,7 @@ class NetworkResults:
             return False
         self._compared_ms = now_ms
         if not any(it.failing_ms for _, report in reports.values() for it in report.paths):
-            self.findings = []
+            self.findings, self._doubted_ms = [], {}
             return True
         services: dict[str, list[str]] = {node: [] for node in reports}
         for it in manifest.service:
@@ -40,5 +43,36 @@ class NetworkResults:
         for node, names in services.items():
             at_ms, report = reports.get(node, (0, None))
             machines[node] = Machine(node or self._engine_name, tuple(names), report, at_ms)
-        self.findings = list(network_findings(machines, now_ms))[:MAX_FINDINGS]
+        found = list(network_findings(machines, now_ms))
+        self.findings = self._settled(found, reports, now_ms)[:MAX_FINDINGS]
         return True
+
+    def _settled(
+        self,
+        found: list[tuple[str, CheckFinding]],
+        reports: Mapping[str, tuple[int, CheckReport]],
+        now_ms: int,
+    ) -> list[tuple[str, CheckFinding]]:
+        """Hold back a broken path for ``CONFIRM_MS`` if its probe has failed for another reason.
+
+        The machines notice a recovery one after the other, and the last would look cut off.
+        """
+        broken = {(node, it.service) for node, it in found if it.check == PATH_BROKEN.id}
+        failing = {
+            (node, it.service)
+            for node, (_, report) in reports.items()
+            for it in report.paths
+            if it.failing_ms >= CONFIRM_MS
+        }
+        before, self._doubted_ms = self._doubted_ms, {}
+        for key in failing:
+            at_ms = before.get(key)
+            if at_ms != 0 and key not in broken:
+                self._doubted_ms[key] = now_ms
+            else:
+                self._doubted_ms[key] = at_ms if at_ms and now_ms - at_ms < CONFIRM_MS else 0
+        return [
+            (node, it)
+            for node, it in found
+            if it.check != PATH_BROKEN.id or not self._doubted_ms[node, it.service]
+        ]
