@@ -20,6 +20,8 @@ class NetworkResults:
         """Each with the node that it is about."""
         self._engine_name = ENGINE_NODE
         self._compared_ms = 0
+        self._began_ms = 0
+        """When the first report arrived. A machine's silence before that is unknown."""
         self._doubted_ms: dict[tuple[str, str], int] = {}
         """By node and unreached service, when the path was last seen not to be at fault. 0 if it is."""
 
@@ -31,7 +33,7 @@ class NetworkResults:
             self._engine_name = next((it.name for it in known.hosts), ENGINE_NODE)
         if 0 <= now_ms - self._compared_ms < INTERVAL_MS:
             return False
-        self._compared_ms = now_ms
+        self._compared_ms, self._began_ms = now_ms, self._began_ms or now_ms
         if not any(it.failing_ms for _, report in reports.values() for it in report.paths):
             self.findings, self._doubted_ms = [], {}
             return True
@@ -41,7 +43,7 @@ class NetworkResults:
                 services.setdefault(it.place, []).append(it.name)
         machines = {}
         for node, names in services.items():
-            at_ms, report = reports.get(node, (0, None))
+            at_ms, report = reports.get(node, (self._began_ms, None))
             machines[node] = Machine(node or self._engine_name, tuple(names), report, at_ms)
         found = list(network_findings(machines, now_ms))
         self.findings = self._settled(found, reports, now_ms)[:MAX_FINDINGS]

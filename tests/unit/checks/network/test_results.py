@@ -1,5 +1,7 @@
 """The order in which the reports of several machines arrive causes no finding."""
 
+from msgspec.structs import replace
+
 from engine.checks.network.verdicts import CONFIRM_MS
 from engine.telemetry.network_results import NetworkResults
 from tests.unit.agents.checked_site import FLEET
@@ -31,3 +33,10 @@ def test_a_path_that_breaks_is_reported_without_further_delay():
     results, db = NetworkResults(), machine("db")
     assert checks(results, 0, machine("a", probe(LOST, failing_ms=4_000)), db) == []
     assert checks(results, 1_000, machine("a", probe(LOST)), db) == ["network.path"]
+
+
+def test_an_agent_that_has_just_started_takes_no_host_for_silent():
+    fleet = replace(FLEET, service=tuple(replace(it, place="db") for it in FLEET.service))
+    results, caller = NetworkResults(), machine("a", probe(LOST, failing_ms=90_000))
+    assert checks(results, 0, caller, fleet=fleet) == []
+    assert checks(results, CONFIRM_MS, caller, fleet=fleet) == ["host.down"]
