@@ -58,7 +58,7 @@ class StandbyRole:
     def __init__(self, papers: NodeCredentials, clock: Clock) -> None:
         self._papers, self._clock = papers, clock
         self._has_standby = False
-        self._engine_ms = self._now_ms()
+        self._engine_ms: int | None = None
         self._standby: _Standby | None = None
         self._task: asyncio.Task[None] | None = None
         self._agents: AgentContacts | None = None
@@ -91,9 +91,9 @@ class StandbyRole:
         await bus.subscribe("head.*", self._on_agent)
         await bus.subscribe("witness.*", self._on_witness)
         while True:
-            silent_ms = self._now_ms() - self._engine_ms
+            is_fresh = self._engine_ms is not None and self._now_ms() - self._engine_ms <= FRESH_MS
             if self._has_standby:
-                report = _IN_CONTACT if silent_ms <= FRESH_MS else _NO_CONTACT
+                report = _IN_CONTACT if is_fresh else _NO_CONTACT
                 await bus.publish(f"witness.{name}", report)
             await asyncio.sleep(WITNESS_EVERY_S)
 

@@ -70,6 +70,19 @@ async def test_the_standby_follows_a_changed_secret_and_deletes_it_in_the_end(sw
         await role.stop()
 
 
+async def test_a_node_that_has_just_started_claims_no_contact_with_the_engine(swarm):
+    instance, _, node = swarm
+    role, bus, reports = StandbyRole(node, SystemClock()), MemoryBus(), []
+    await role.follow("app1")
+    await bus.subscribe("witness.*", lambda _, payload: reports.append(payload))
+    listening = asyncio.create_task(role.listen(bus, instance.council.genesis))
+    try:
+        await until(lambda: bool(reports))
+    finally:
+        listening.cancel()
+    assert reports[0] == b"0"
+
+
 async def test_the_standby_sends_one_page_and_one_recovery_notice(tmp_path, monkeypatch, capsys):
     for name, value in {"STOPPED_PAGE_AFTER_MS": 0, "CONFIRM_MS": 1, "STABLE_MS": 0}.items():
         monkeypatch.setattr(standby_detector, name, value)
