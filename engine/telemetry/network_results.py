@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 
 from engine.checks.model import MAX_FINDINGS, CheckFinding, CheckReport
-from engine.checks.network.verdicts import Machine, network_findings
+from engine.checks.network.catalogue import PATH_BROKEN
+from engine.checks.network.verdicts import CONFIRM_MS, Machine, network_findings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import ENGINE_NODE
 
@@ -19,6 +20,10 @@ class NetworkResults:
         """Each with the node that it is about."""
         self._engine_name = ENGINE_NODE
         self._compared_ms = 0
+        self._began_ms = 0
+        """When the first report arrived. A machine's silence before that is unknown."""
+        self._doubted_ms: dict[tuple[str, str], int] = {}
+        """By node and unreached service, when the path was last seen not to be at fault. 0 if it is."""
 
     def update(
         self, reports: Mapping[str, tuple[int, CheckReport]], manifest: Manifest, now_ms: int
@@ -28,9 +33,9 @@ class NetworkResults:
             self._engine_name = next((it.name for it in known.hosts), ENGINE_NODE)
         if 0 <= now_ms - self._compared_ms < INTERVAL_MS:
             return False
-        self._compared_ms = now_ms
+        self._compared_ms, self._began_ms = now_ms, self._began_ms or now_ms
         if not any(it.failing_ms for _, report in reports.values() for it in report.paths):
-            self.findings = []
+            self.findings, self._doubted_ms = [], {}
             return True
         services: dict[str, list[str]] = {node: [] for node in reports}
         for it in manifest.service:
@@ -38,7 +43,38 @@ class NetworkResults:
                 services.setdefault(it.place, []).append(it.name)
         machines = {}
         for node, names in services.items():
-            at_ms, report = reports.get(node, (0, None))
+            at_ms, report = reports.get(node, (self._began_ms, None))
             machines[node] = Machine(node or self._engine_name, tuple(names), report, at_ms)
-        self.findings = list(network_findings(machines, now_ms))[:MAX_FINDINGS]
+        found = list(network_findings(machines, now_ms))
+        self.findings = self._settled(found, reports, now_ms)[:MAX_FINDINGS]
         return True
+
+    def _settled(
+        self,
+        found: list[tuple[str, CheckFinding]],
+        reports: Mapping[str, tuple[int, CheckReport]],
+        now_ms: int,
+    ) -> list[tuple[str, CheckFinding]]:
+        """Hold back a broken path for ``CONFIRM_MS`` if its probe has failed for another reason.
+
+        The machines notice a recovery one after the other, and the last would look cut off.
+        """
+        broken = {(node, it.service) for node, it in found if it.check == PATH_BROKEN.id}
+        failing = {
+            (node, it.service)
+            for node, (_, report) in reports.items()
+            for it in report.paths
+            if it.failing_ms >= CONFIRM_MS
+        }
+        before, self._doubted_ms = self._doubted_ms, {}
+        for key in failing:
+            at_ms = before.get(key)
+            if at_ms != 0 and key not in broken:
+                self._doubted_ms[key] = now_ms
+            else:
+                self._doubted_ms[key] = at_ms if at_ms and now_ms - at_ms < CONFIRM_MS else 0
+        return [
+            (node, it)
+            for node, it in found
+            if it.check != PATH_BROKEN.id or not self._doubted_ms[node, it.service]
+        ]
