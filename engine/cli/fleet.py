@@ -374,7 +374,7 @@ def _node_and_call_lines(fleet: Manifest) -> Iterator[str]:
     calls = (it for it in fleet.call if fleet.spec(it.caller) is not None)
     lines = sorted(
         f"  {label_of(fleet, it.caller)} → {label_of(fleet, it.callee)}"
-        + (f" ({it.known_by})" if it.known_by else "")
+        + (" (guessed)" if it.known_by == "guess" else "")
         for it in calls
     )
     yield from ("calls:", *lines) if lines else ()

@@ -17,7 +17,21 @@ from engine.consensus.cluster.instances import (
     service_name,
 )
 from engine.consensus.state_machine import IncidentStateMachine
-from engine.core.types import Anomaly, Hypothesis, RemediationPlan, Repair, SignalId
+from engine.core.types import (
+    Anomaly,
+    Hypothesis,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    Operation,
+    PlanProposed,
+    PlanRequested,
+    RemediationPlan,
+    Repair,
+    SignalId,
+    TruncatedBlastRadius,
+)
+from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 
 _About = TypeVar("_About", bound=Repair | Hypothesis)
@@ -57,8 +71,48 @@ def labelled(machine: IncidentStateMachine | None, about: _About) -> _About:
 
 
 def labelled_plan(machine: IncidentStateMachine | None, plan: RemediationPlan) -> RemediationPlan:
-    """Return a plan whose actions have labels."""
-    return replace(plan, actions=tuple(labelled(machine, it) for it in plan.actions))
+    """Return a plan whose actions and affected services have labels."""
+    radius, reached = plan.blast_radius, tuple(label(machine, it) for it in plan.reached)
+    return replace(
+        plan,
+        actions=tuple(labelled(machine, it) for it in plan.actions),
+        undo=tuple(labelled(machine, it) for it in plan.undo),
+        blast_radius=replace(radius, first=reached)
+        if isinstance(radius, TruncatedBlastRadius)
+        else reached,
+    )
+
+
+def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> Operation:
+    """Return an operation whose anomalies, hypotheses or plan have labels."""
+
+    def with_evidence(it: Hypothesis) -> Hypothesis:
+        cited = (replace(one, signal=labelled_signal(machine, one.signal)) for one in it.evidence)
+        return replace(labelled(machine, it), evidence=tuple(cited))
+
+    match operation:
+        case IncidentOpened() | IncidentCorroborated():
+            anomalies = (labelled_anomaly(machine, it) for it in operation.anomalies)
+            return replace(operation, anomalies=tuple(anomalies))
+        case IncidentDiagnosed():
+            return replace(
+                operation,
+                hypotheses=tuple(map(with_evidence, operation.hypotheses)),
+                ruled_out=tuple(labelled(machine, it) for it in operation.ruled_out),
+            )
+        case PlanProposed() | PlanRequested():
+            return replace(operation, plan=labelled_plan(machine, operation.plan))
+        case _:
+            return operation
+
+
+def labelled_changes(fleet: Manifest, found: WhatChanged) -> WhatChanged:
+    """Return ``found`` with the shared name in each change of an instance."""
+    blamed, others = (
+        tuple(replace(it, shared_name=shared_name(fleet, it.service)) for it in changes)
+        for changes in (found.blamed, found.others)
+    )
+    return replace(found, blamed=blamed, others=others)
 
 
 def labelled_anomaly(machine: IncidentStateMachine | None, anomaly: Anomaly) -> Anomaly:

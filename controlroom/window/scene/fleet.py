@@ -17,7 +17,9 @@ MAX_SERVICES = 64
 """Maximum number of services drawn. Any further services are only counted."""
 MAX_LINKS = 160
 MAX_HOSTS = 32
-HOST_RADIUS = 2.0
+HOST_DEPTH = 1.2
+"""Factor for the distance between the rows of hosts, which leaves room for labels."""
+HOST_RADIUS = 2.1
 """The radius of a host's ring, if there is enough room."""
 _SWEEPS = 4
 
@@ -141,6 +143,7 @@ def _places_by_host(
     columns = sorted(set(depth.values()))
     between = [(group_of[a], group_of[b]) for a, b in links if group_of[a] != group_of[b]]
     centres = _places(groups, between, {it: columns.index(depth[it]) for it in groups})
+    centres[:, 1] = HOST_DEPTH * (centres[:, 1] + FORWARD) - FORWARD
     gaps = np.linalg.norm(centres[:, None] - centres[None], axis=-1)
     radius = min(HOST_RADIUS, 0.47 * float(gaps[gaps > 0].min(initial=np.inf)))
     places = centres[[groups.index(group_of[it]) for it in names]]

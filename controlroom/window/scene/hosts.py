@@ -6,7 +6,7 @@ import numpy as np
 
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.camera import SceneCamera
-from controlroom.window.scene.fleet import FleetLayout
+from controlroom.window.scene.fleet import FORWARD, FleetLayout
 from controlroom.window.scene.label_layout import Label, LabelSide
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, LINE, Colour
 from engine.stream.state import Health, NodeRole, ScreenState
@@ -52,14 +52,15 @@ def draw_hosts(plan: FleetLayout, state: ScreenState, bands: Bands) -> None:
 
 
 def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list[Label]:
-    """Return a label at the far edge of each host's ring, with its state and its number of agents."""
+    """Return a label at the outer edge of each host's ring, with its state and its number of agents."""
     away = np.array((-eye.right[1], eye.right[0], 0.0))
-    found = []
+    middle, found = np.array((0.0, -FORWARD, 0.0)), []
     for it in plan.hosts:
         look = host_look(state, it.name)
         agents = sum((row.place or NodeRole.ENGINE) == it.name for row in state.agents.values())
         counted = f"{agents} agent{'s' * (agents > 1)}" if agents else ""
-        x, y, z = map(float, it.centre + it.radius * away)
+        is_near = float(np.dot(it.centre - middle, away)) < -0.5 * it.radius
+        x, y, z = map(float, it.centre + it.radius * (-away if is_near else away))
         found.append(
             Label(
                 f"host:{it.name}",
@@ -70,7 +71,7 @@ def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list
                 "",
                 look.colour if look.dashes else DIM,
                 2,
-                (LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT),
+                (LabelSide.BELOW if is_near else LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT),
             )
         )
     return found

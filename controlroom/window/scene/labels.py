@@ -48,6 +48,7 @@ NAMED_PX = 11.0
 CENTRAL = 1.6
 """Horizontal distance from the scene's centre within which an object counts as centred."""
 _MAX_NOTES = 4
+_BESIDE = (LabelSide.RIGHT, LabelSide.LEFT)
 
 
 def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
@@ -251,7 +252,8 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
             continue
         status = HEALTH[row.health]
         well = row.health is Health.OK
-        title = row.label if well else f"{status.glyph} {row.label}"
+        # The ring in which the service stands names its host.
+        title = (row.service or name) if well else f"{status.glyph} {row.label}"
         colour = INK if well else status.colour
         sub = _service_subtitle(row)
         found.append(
@@ -262,7 +264,7 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                 sub,
                 colour,
                 6 if well else 3,
-                (LabelSide.BELOW, LabelSide.ABOVE),
+                (LabelSide.BELOW, LabelSide.ABOVE, *(_BESIDE if floor.hosts else ())),
                 DIM,
                 reach,
             )

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
@@ -13,6 +14,7 @@ from engine.incidents.views.blockers import not_done_because
 from engine.incidents.views.later_text import short_change_id
 from engine.summary.formatting import capitalize_first
 from engine.summary.model import ExitKind, SuspectedCause
+from engine.summary.names import command_name, label
 from engine.telemetry.known_causes import CAUSES
 
 REPLACE = f"{COMMAND} admin replace-agent"
@@ -62,6 +64,7 @@ def derive_action_items(
     is_frozen: bool = False,
     confirmed: SuspectedCause | None = None,
     is_requested_undo: bool = False,
+    machine: IncidentStateMachine | None = None,
 ) -> Iterator[ActionItem]:
     """Yield the action items for an incident: first what unblocks it, then follow-ups on its cause.
 
@@ -76,6 +79,7 @@ def derive_action_items(
         is_frozen: Whether a freeze of automation is blocking the fix.
         confirmed: The confirmed cause, which takes the place of the diagnosis.
         is_requested_undo: Whether the incident is an operator's undo, and no defect is known.
+        machine: The state machine, for the names of instances.
     """
     if is_frozen:
         yield ActionItem(
@@ -91,16 +95,12 @@ def derive_action_items(
     if is_requested_undo:
         alike = ()
     elif suspect is not None and is_sure:
-        known = CAUSES.get(told)
-        exactly = (
-            f"{capitalize_first(suspect.service)}: {known.remedy}." if known is not None else ""
-        )
+        known, name = CAUSES.get(told), label(machine, suspect.service)
+        exactly = f"{capitalize_first(name)}: {known.remedy}." if known is not None else ""
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
             exactly = f"{exactly} If that is already done, prevent a recurrence."
-        yield ActionItem(
-            text=exactly or _follow_up(incident, suspect.kind, confirmed).format(suspect.service)
-        )
+        yield ActionItem(text=exactly or _follow_up(incident, suspect.kind, confirmed).format(name))
     elif suspect is None and meanwhile:
         others = join_with_and(meanwhile)
         yield ActionItem(
@@ -112,9 +112,9 @@ def derive_action_items(
     else:
         yield ActionItem(text="Find the root cause, which the agents did not identify.")
     yield from _after_recurrence(alike)
-    yield from _after_a_roll_back(incident)
+    yield from _after_a_roll_back(incident, machine)
     yield from _after_escalation(
-        incident, suspect.service if suspect else _subject_service(incident)
+        incident, suspect.service if suspect else _subject_service(incident), machine
     )
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
@@ -159,35 +159,42 @@ def _after_recurrence(alike: Sequence[EarlierIncident]) -> Iterator[ActionItem]:
         )
 
 
-def _after_a_roll_back(incident: IncidentLifecycleState) -> Iterator[ActionItem]:
+def _after_a_roll_back(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine | None
+) -> Iterator[ActionItem]:
     for attempt in incident.attempts:
         for action in () if attempt.undo_outcomes else completed_actions(attempt):
+            name = label(machine, action.service)
             if isinstance(action, RollBack):
                 release = action.generation.release
                 yield ActionItem(
-                    text=f"Prevent release {release} of {action.service} from being deployed again."
+                    text=f"Prevent release {release} of {name} from being deployed again."
                 )
             elif isinstance(action, RevertChange):
                 change = short_change_id(action.change)
                 yield ActionItem(
-                    text=f"Correct change {change} of {action.service} before it is applied again.",
+                    text=f"Correct change {change} of {name} before it is applied again.",
                     command=f"{COMMAND} change show {change}",
                 )
                 if action.restores_secret:
                     yield ActionItem(
                         text=(
-                            f"Rotate the secrets of {action.service} again: the undo of change "
+                            f"Rotate the secrets of {name} again: the undo of change "
                             f"{change} restored their earlier values."
                         ),
                         command=f"{COMMAND} change show {change}",
                     )
 
 
-def _after_escalation(incident: IncidentLifecycleState, service: str) -> Iterator[ActionItem]:
+def _after_escalation(
+    incident: IncidentLifecycleState, service: str, machine: IncidentStateMachine | None
+) -> Iterator[ActionItem]:
     if service and incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
+        name = label(machine, service)
+        typed = command_name(machine.manifest, service) if machine is not None else service
         yield ActionItem(
-            text=f"Decide whether the agents may fix {service} next time, after your approval.",
-            command=f"{COMMAND} policy trust {service} ask",
+            text=f"Decide whether the agents may fix {name} next time, after your approval.",
+            command=f"{COMMAND} policy trust {typed} ask",
         )
     elif incident.status is IncidentStatus.HANDED_OVER:
         tried = any(map(completed_actions, incident.attempts))

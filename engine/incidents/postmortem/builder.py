@@ -59,7 +59,7 @@ from engine.summary.formatting import (
 )
 from engine.summary.impact import MAX_GAP_MS
 from engine.summary.model import IncidentSummary, SuspectedCause
-from engine.summary.names import labelled_plan, labelled_signal
+from engine.summary.names import labelled_anomaly, labelled_plan, labelled_signal
 from engine.summary.requested_plans import proposal_origin
 from engine.symptoms.recovery import is_external_caller
 
@@ -116,6 +116,7 @@ def build_postmortem(
         is_frozen=account.is_frozen,
         confirmed=account.cause if cause.is_confirmed else None,
         is_requested_undo=account.cause is not None and account.cause.is_requested_undo,
+        machine=gathered.council,
     )
     return Postmortem(
         incident=incident.key,
@@ -176,7 +177,10 @@ def _impact(
     seen_by_agents = (it for found in incident.witnesses.values() for it in found)
     # Several agents report the same signal. Keep the first report of each.
     by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
-    signs = [describe_observed_anomaly(it) for it in reversed(by_signal.values())]
+    signs = [
+        describe_observed_anomaly(labelled_anomaly(gathered.council, it))
+        for it in reversed(by_signal.values())
+    ]
     by_page = not gathered.council.genesis.probe
     if by_page:
         colours = impact.probe_states_from_history(seen)

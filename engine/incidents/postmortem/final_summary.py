@@ -18,6 +18,7 @@ from engine.summary.builder import (
 )
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter, estimate_logged_requests
 from engine.summary.model import IncidentSummary, UserImpact
+from engine.summary.names import labelled_changes
 from engine.summary.traffic_impact import MIN_FAILED
 
 
@@ -27,6 +28,7 @@ def build_final_summary(
     """Return the incident summary: what the notifications reported, plus what was learnt later."""
     assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
+    changes = gathered.beside.what_changed
     around = SummaryContext(
         since_ms=began_ms,
         noticed_ms=gathered.opened_ms if felt.by_page else 0,
@@ -38,7 +40,7 @@ def build_final_summary(
         ),
         alerts=gathered.beside.alerts,
         commits=gathered.beside.commits,
-        what_changed=gathered.beside.what_changed,
+        what_changed=changes and labelled_changes(gathered.council.manifest, changes),
         said=notes_in(gathered.record),
         frozen_ms=gathered.frozen_ms,
         thawed_by=unfrozen_by_in(gathered.record) if gathered.frozen_ms else "",

@@ -102,8 +102,10 @@ def success_graph(seen: Iterable[ScreenState]) -> ImpactGraph | None:
 def error_graphs(seen: Sequence[ScreenState], suspect: str) -> tuple[ImpactGraph, ...]:
     """Return error rate graphs for the services with the most errors, the suspect first."""
     worst: dict[str, float] = {}
+    labels: dict[str, str] = {}
     for state in seen:
         for name, row in state.services.items():
+            labels[name] = row.label
             worst[name] = max(worst.get(name, 0.0), row.errors)
     names = sorted(worst, key=lambda name: (name != suspect, -worst[name], name))
     chosen = [name for name in names if 1_000 * worst[name] >= MIN_GRAPH_PERMILLE][
@@ -111,7 +113,7 @@ def error_graphs(seen: Sequence[ScreenState], suspect: str) -> tuple[ImpactGraph
     ]
     return tuple(
         ImpactGraph(
-            name=name,
+            name=labels[name],
             points=tuple(
                 (state.at_ms, round(1_000 * state.services[name].errors))
                 for state in seen

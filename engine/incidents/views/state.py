@@ -44,6 +44,7 @@ from engine.stream.state import (
     WarningRow,
 )
 from engine.stream.wire import LaneEvent
+from engine.summary.names import label
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 
@@ -286,7 +287,11 @@ class Projection:
             notices.append("no data from the SLO probe")
         if burning := self._probe.burning():
             notices.append(burning)
-        notices += [it.in_words for it in alarms if it.line or it.remedy]
+        notices += [
+            replace(it, service=label(self._council, it.service)).in_words
+            for it in alarms
+            if it.line or it.remedy
+        ]
         notices += [
             f"{alarm.why}; an operator must investigate"
             for alarm in fault_limit_alarms(self._council)

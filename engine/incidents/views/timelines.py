@@ -52,6 +52,7 @@ from engine.incidents.views.timeline_fields import convicted_by, outcome_of, sub
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
+from engine.summary.names import labelled_operation
 
 MAX_ENTRIES = 200
 MAX_BATCHES = 50
@@ -389,7 +390,7 @@ class IncidentTimelines:
                 operation, IncidentRecovered | IncidentWorsened | AttemptApproved | StepTimedOut
             ):
                 operation = replace(operation, attempt=_shown_number(incident, operation.attempt))
-            return _kind_of(operation), who, describe(operation)
+            return _kind_of(operation), who, describe(labelled_operation(self._council, operation))
         if kind == "attempt" and happening.note == _NO_PLAN:
             return None  # Nothing was tried. Only the escalation is worth showing.
         return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
