@@ -312,8 +312,10 @@ class AgentPlanner:
         felt = self._lookout.attributor.felt.get(incident.key)
         service_fails = council.says_enough(failure_witnesses(incident))
         impact = measure_impact(felt, self._window, now.unix_ms, service_fails=service_fails)
+        findings = self._findings.findings_of(incident)
         impact = impact._replace(
-            serves_old_data=serves_old_data(self._findings.findings_of(incident))
+            serves_old_data=serves_old_data(findings),
+            has_lost_host=any(it.is_network and not it.service for it in findings),
         )
         if not impact.is_measured and self._window.watched_ms(now.unix_ms) < UNMEASURED_WAIT_MS:
             return

@@ -64,6 +64,7 @@ class CheckScheduler:
         self._deep_until_s = 0.0
         self._deepened = asyncio.Event()
         self._state: object = None
+        self._waiting: set[str] = set()
         self._known_services: tuple[ServiceTarget, ...] = ()
         self.files_of: Callable[[str], ServiceFiles | None] = lambda _: None
         """Returns what the change log knows about a service's files. Collectors call it in their threads."""
@@ -230,6 +231,11 @@ class CheckScheduler:
         critical = (it for it in report.findings if it.severity is FindingSeverity.CRITICAL)
         if any(report.at_ms - it.since_ms < DEEP_FINDING_MS for it in critical):
             self.deepen()
+        # The check of a third party must confirm a new wait before an incident has to be diagnosed.
+        waits = {it.service for it in report.sockets if it.waits_for and it.waits_for.is_external}
+        if waits - self._waiting:
+            self.deepen()
+        self._waiting = waits
         state = (
             {(it.identity, it.severity) for it in report.findings if it.severity},
             report.walked_ms,

@@ -16,6 +16,7 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
+from engine.core.types import AuthorId
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
 from engine.remediation.actuator.socket_reply import SocketReply
 from engine.server.nodes import query_protocol as protocol
@@ -115,7 +116,7 @@ class FleetQueries:
 
     def _is_reachable(self, node: str) -> bool:
         places, rows = amendments_of(self._machine.genesis).places, self._state().nodes
-        return any(it.reachable and places.get(it.name) == node for it in rows.values())
+        return any(it.reachable and places.get(AuthorId(it.name)) == node for it in rows.values())
 
     def _suspects(self, node: str) -> tuple[str, ...]:
         if not self._machine.open_incidents:

@@ -26,8 +26,12 @@ def logs_only_replication(window: SlidingWindow, signal: SignalId, now_ms: int) 
     checks, service = window.checks, signal.service
     if signal.kind is not SignalKind.LOGS or not checks.has_run(PRIMARY_LOST.id, service, now_ms):
         return False
-    is_stopped = bool(checks.emerging(REPLICATION.id, now_ms)) or any(
-        it.check.id == REPLICATION.id for it in checks.current(now_ms)
+    stopped = checks.emerging(REPLICATION.id, now_ms) | {
+        it.service for it in checks.current(now_ms) if it.check.id == REPLICATION.id
+    }
+    is_stopped = service in stopped or any(
+        service in ends and not stopped.isdisjoint(ends)
+        for ends in ((it.caller, it.callee) for it in window.manifest.call)
     )
     lines = window.logs(service, max(0, now_ms - RECENT_MS), now_ms + 1)
     errors = [it.template for it in lines if it.level in HIGH_SEVERITY_LEVELS]

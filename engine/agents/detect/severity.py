@@ -4,7 +4,8 @@
 SEV1   Half of the requests fail, or the probe of the user-facing URL fails and no request
        count shows that most users are served.
 SEV2   5 % of the requests fail, half are slow, a site is down, or the probe fails or is slow.
-       Also if applications read old data from a replica, which no request count shows.
+       Also if applications read old data from a replica, which no request count shows,
+       or if a host is down or cut off.
        Also if nothing measures the users' requests, because no data does not mean no impact.
 SEV3   Fewer requests fail or are slow, or a service fails without users noticing.
 SEV4   Users are served normally, and only a check or a forecast reports a problem.
@@ -59,6 +60,7 @@ class MeasuredImpact(NamedTuple):
     """Whether a service is down, failing or slow, or an alert fires for it."""
     site_is_down: bool = False
     serves_old_data: bool = False
+    has_lost_host: bool = False
 
     @property
     def is_measured(self) -> bool:
@@ -80,6 +82,7 @@ def severity_of(impact: MeasuredImpact) -> int:
         is_degraded
         or impact.site_is_down
         or impact.serves_old_data
+        or impact.has_lost_host
         or impact.probe_fails
         or impact.probe_is_slow
         or not impact.is_measured

@@ -3,6 +3,7 @@
 Each agent does this with the reports that it has received, which include its own machine's probes.
 """
 
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -16,6 +17,7 @@ CONFIRM_MS = 5_000
 WITNESS_MS = 10_000
 """The probes in an older report do not describe the present."""
 MAX_NAMED, MAX_DETAILS = 4, 8
+_ADDRESS = re.compile(r"(?:[0-9a-f.]{1,15}|\[[0-9a-f:.]{2,45}\]):\d{1,5}")
 
 
 class Machine(NamedTuple):
@@ -47,7 +49,7 @@ def network_findings(
     seen: dict[str, list[_Sighting]] = {}
     for node, it in witnesses.items():
         for probe in it.report.paths if it.report else ():
-            if probe.node in machines and probe.node != node:
+            if probe.node != node and _is_valid(probe, machines):
                 since_ms = it.reported_ms - max(0, probe.failing_ms)
                 seen.setdefault(probe.node, []).append(_Sighting(node, probe, since_ms))
     # The last probes of a machine that has failed itself show nothing about the others.
@@ -78,6 +80,13 @@ def undecided_services(reports: Iterable[CheckReport]) -> set[str]:
         for it in report.paths
         if it.outcome is ProbeOutcome.NO_ANSWER and it.failing_ms < 2 * CONFIRM_MS
     }
+
+
+def _is_valid(probe: PathProbe, machines: Mapping[str, Machine]) -> bool:
+    """Check that a probe names a service of its node, and an address that is safe to print."""
+    target = machines.get(probe.node)
+    is_address = _ADDRESS.fullmatch(probe.address) is not None
+    return target is not None and probe.service in target.services and is_address
 
 
 def _has_failed(sightings: Sequence[_Sighting], target: Machine, now_ms: int) -> bool:

@@ -6,7 +6,7 @@ the names that people read and type are derived here, and are the same in any or
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import MAX_CACHED_MANIFESTS, Manifest, ServiceSpec
@@ -24,6 +24,7 @@ class _Index(NamedTuple):
     instances: Mapping[str, tuple[ServiceSpec, ...]]
 
 
+_Neighbour = tuple[str, str, str]
 _indexes: dict[int, _Index] = {}
 
 
@@ -41,8 +42,8 @@ def namesakes_of(fleet: Manifest, entry: str) -> tuple[ServiceSpec, ...]:
 def instances_of(fleet: Manifest, entry: str) -> tuple[ServiceSpec, ...]:
     """Return ``entry`` and the entries that can replace it, ordered by node.
 
-    They are namesakes with the same resource settings, such as the unit and the release link.
-    Data stores and jobs have no other instances, and neither has a proxy in front of its namesakes.
+    They are namesakes with the same resource settings, such as the unit and the release link, that
+    have a caller or a dependency in common. Data stores and jobs have no other instances, and neither has a proxy in front of its namesakes.
     """
     return _index(fleet).instances.get(entry, ())
 
@@ -90,6 +91,7 @@ def _build_index(fleet: Manifest) -> _Index:
     for spec in sorted(fleet.service, key=lambda it: (it.place, it.name)):
         by_name[_plain_name(spec)].append(spec)
     calls = {(it.caller, it.callee) for it in fleet.call if it.known_by != "guess"}
+    neighbours = _neighbours(fleet, calls)
     namesakes, instances = (
         dict[str, tuple[ServiceSpec, ...]](),
         dict[str, tuple[ServiceSpec, ...]](),
@@ -103,6 +105,41 @@ def _build_index(fleet: Manifest) -> _Index:
             is_alone = it.stateful or it.job or it.kind != "http" or is_in_front or not it.bound
             alike[it.name if is_alone else "", it.bound].append(it)
             namesakes[it.name] = specs
-        for group in map(tuple, alike.values()):
+        for group in (it for each in alike.values() for it in _related(each, neighbours)):
             instances |= dict.fromkeys((it.name for it in group), group)
     return _Index(fleet, namesakes, instances)
+
+
+def _neighbours(fleet: Manifest, calls: Iterable[tuple[str, str]]) -> dict[str, set[_Neighbour]]:
+    """Return the callers and callees of each entry, each by its plain name and its part of the map.
+
+    Two proxies that each call their host's ``shop`` thus have a callee in common if calls connect them.
+    """
+    plain = {str(it.name): _plain_name(it) for it in fleet.service}
+    known = sorted(it for it in calls if it[0] in plain)
+    parts = {name: {name} for name in plain}
+    for caller, callee in known:
+        if parts[caller] is not parts[callee]:
+            parts[caller] |= parts[callee]
+            parts |= dict.fromkeys(parts[callee], parts[caller])
+    first = {id(it): min(it) for it in {id(it): it for it in parts.values()}.values()}
+    found: dict[str, set[_Neighbour]] = defaultdict(set)
+    for caller, callee in known:
+        part = first[id(parts[caller])]
+        found[caller].add(("callee", plain[callee], part))
+        found[callee].add(("caller", plain[caller], part))
+    return found
+
+
+def _related(
+    specs: Sequence[ServiceSpec], neighbours: Mapping[str, set[_Neighbour]]
+) -> Iterator[tuple[ServiceSpec, ...]]:
+    """Split namesakes into those that common neighbours connect. Any host can have an ``nginx``."""
+    groups: list[tuple[set[str], set[_Neighbour]]] = []
+    for spec in specs:
+        names, near = {str(spec.name)}, set(neighbours.get(spec.name, ()))
+        for group in [it for it in groups if not near.isdisjoint(it[1])]:
+            groups.remove(group)
+            names, near = names | group[0], near | group[1]
+        groups.append((names, near))
+    return (tuple(it for it in specs if it.name in names) for names, _ in groups)

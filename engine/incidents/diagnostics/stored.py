@@ -23,6 +23,7 @@ from engine.stream.queries import (
     ChecksQuery,
     DiagnosticQuery,
     Diagnostics,
+    HopQuery,
     KubernetesQuery,
     LogPatternsQuery,
     MetricsQuery,
@@ -79,7 +80,7 @@ def recorded_diagnostics(ledger: Path, query: DiagnosticQuery, shown: ScreenStat
             raise QueryFailed(
                 "single requests are kept only while the engine runs. Use the stored traffic"
             )
-        case WalkQuery():
+        case WalkQuery() | HopQuery():
             raise QueryFailed("a walk tests the live system, so it cannot run on stored data")
         case SessionsQuery():
             raise QueryFailed(

@@ -357,7 +357,7 @@ class Actuator:
         fleet, newest = law.fleet, self._genesis.epoch
         if order.undo_orders and self._may_have_pruned_fleet(epoch):
             return authorization_objection(order, epochs, None, self._verifier, law.catalogue)
-        if fleet.host_watch and 0 <= epoch <= newest:
+        if (fleet.host_watch or any(it.place for it in fleet.service)) and 0 <= epoch <= newest:
             if not order.undo_orders and epoch in self._equivalent_epochs(newest, order):
                 epochs = [it for it in epochs if it.epoch <= epoch]
             # The plan's blast radius follows the calls that were known when it was proposed.

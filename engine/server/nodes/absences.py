@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 
 from engine.checks.network.catalogue import HOST_DOWN, HOST_ISOLATED
+from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
@@ -29,8 +30,9 @@ def unexplained(
     """Return the silent nodes that no incident reports as down, and for which none is about to open."""
     if not (nodes := tuple(silent)):
         return ()
-    cited = [it for each in machine.open_incidents for it in ledger_findings(each, machine)]
-    agreed = active_findings(machine).values()
+    active = active_findings(machine)
+    recorded = (it for each in machine.open_incidents for it in ledger_findings(each, machine))
+    cited, agreed = [it for it in recorded if finding_digest(it) in active], active.values()
 
     def is_reported(node: UnreachableNode) -> bool:
         is_recent = now_ms - node.since_ms < SILENT_MS + INCIDENT_DELAY_MS

@@ -3,15 +3,18 @@
 from msgspec.structs import replace
 
 from engine.checks.network.verdicts import CONFIRM_MS
+from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.telemetry.network_results import NetworkResults
-from tests.unit.agents.checked_site import FLEET
+from tests.unit.agents.checked_site import FLEET as SITE
 from tests.unit.checks.network.test_verdicts import LOST, NOW_MS, OK, REFUSED, machine, probe
 
+FLEET = replace(SITE, service=(ServiceSpec("pg", "postgres", "1", place="db"),))
 
-def checks(results, after_ms, *machines, fleet=FLEET):
+
+def checks(results, after_ms, *machines):
     now_ms = NOW_MS + after_ms
     reports = {it.name: (it.reported_ms + after_ms, it.report) for it in machines}
-    assert results.update(reports, fleet, now_ms)
+    assert results.update(reports, FLEET, now_ms)
     return [it.check for _, it in results.findings]
 
 
@@ -36,7 +39,6 @@ def test_a_path_that_breaks_is_reported_without_further_delay():
 
 
 def test_an_agent_that_has_just_started_takes_no_host_for_silent():
-    fleet = replace(FLEET, service=tuple(replace(it, place="db") for it in FLEET.service))
     results, caller = NetworkResults(), machine("a", probe(LOST, failing_ms=90_000))
-    assert checks(results, 0, caller, fleet=fleet) == []
-    assert checks(results, CONFIRM_MS, caller, fleet=fleet) == ["host.down"]
+    assert checks(results, 0, caller) == []
+    assert checks(results, CONFIRM_MS, caller) == ["host.down"]

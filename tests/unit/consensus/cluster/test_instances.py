@@ -10,7 +10,9 @@ def entry(name, node, bound="a" * 32, kind="http"):
     return ServiceSpec(name, kind, "1", stateful=kind != "http", bound=bound, place=node)
 
 
-def fleet(*entries, calls=()):
+def fleet(*entries, calls=None):
+    if calls is None:
+        calls, entries = [("lb", it.name) for it in entries], (*entries, entry("lb", ""))
     slo = Objective("customers", 990, 1_000, 1_000)
     return Manifest("shop", slo, entries, tuple(CallSpec(*it) for it in calls))
 
@@ -46,3 +48,15 @@ def test_a_proxy_is_no_instance_of_the_proxies_behind_it():
     assert siblings_of(three, "nginx") == ()
     assert siblings_of(three, "nginx-a") == ("nginx-b",)
     assert label_of(three, "nginx") == "nginx on engine"
+
+
+def test_namesakes_need_a_caller_or_a_dependency_in_common():
+    names = [("nginx", "a"), ("nginx-b", "b"), ("shop", "a"), ("shop-b", "b"), ("pg", "db")]
+    entries = [entry(*it) for it in names]
+    local = [("nginx", "shop"), ("nginx-b", "shop-b")]
+    assert siblings_of(fleet(*entries, calls=local), "nginx") == ()
+    joined = fleet(*entries, calls=[*local, ("shop", "pg"), ("shop-b", "pg")])
+    assert (siblings_of(joined, "nginx"), siblings_of(joined, "shop")) == (
+        ("nginx-b",),
+        ("shop-b",),
+    )
