@@ -291,7 +291,6 @@ def _checks_of_node(
             node=node,
             routes=tuple(it for it in report.routes[:MAX_ROUTES] if it.service in here),
             usage=report.usage,
-            roles=tuple(it for it in report.roles if it.service in here),
             failed=tuple(it for it in report.failed if it.service in here),
             sockets=tuple(it for it in report.sockets if it.service in here),
             system_map=report.system_map and on_node(report.system_map, node, here),
