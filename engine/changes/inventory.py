@@ -15,7 +15,6 @@ from engine.changes.masking import LineMasker, Redactor, mask_label
 from engine.changes.observer import ContentFormat, Part
 from engine.core.codec import digest_of
 from engine.core.types import ChangeKind
-from engine.stream.queries import Diagnostics, QueryFailed
 
 MAX_ITEMS = 390
 """An answer has one line for each item, and at most 400 lines."""
@@ -67,25 +66,6 @@ def list_items(parts: Iterable[Part], redact: Redactor) -> Inventory:
             found[it.kind, name] = Item(it.kind, name, digest, version, has_secret)
     items = sorted(found.values(), key=lambda it: (list(ItemKind).index(it.kind), it.name))
     return Inventory(tuple(items[:MAX_ITEMS]), len(items) <= MAX_ITEMS)
-
-
-def as_answer(inventory: Inventory) -> Diagnostics:
-    """Return the answer to an ``InventoryQuery``."""
-    lines = tuple(msgspec.json.encode(it).decode() for it in inventory.items)
-    return Diagnostics(lines, () if inventory.is_complete else ("There are further items.",))
-
-
-def from_answer(answer: Diagnostics) -> Inventory:
-    """Decode the answer to an ``InventoryQuery``.
-
-    Raises:
-        QueryFailed: The answer is invalid.
-    """
-    try:
-        items = tuple(msgspec.json.decode(it, type=Item) for it in answer.lines[:MAX_ITEMS])
-    except msgspec.DecodeError:
-        raise QueryFailed("the answer cannot be read; check that the releases match") from None
-    return Inventory(items, not answer.missing and len(items) == len(answer.lines))
 
 
 def _items(part: Part, redact: Redactor) -> Iterator[Item]:

@@ -8,12 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from engine.changes.comparison import Comparison, compare, describe_gaps
-from engine.changes.inventory import MAX_ITEMS, Inventory, from_answer
+from engine.changes.inventory import MAX_ITEMS, Inventory
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import connected_link
 from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
+from engine.stream.inventories import from_answer
 from engine.stream.local_instances import EngineLocator
 from engine.stream.queries import InventoryQuery, QueryFailed
 from engine.stream.remote import RemoteEngine

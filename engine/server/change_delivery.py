@@ -65,7 +65,8 @@ class ChangeSender:
         Raises:
             QueryFailed: No part of the service is known.
         """
-        from engine.changes.inventory import as_answer, list_items
+        from engine.changes.inventory import list_items
+        from engine.stream.inventories import as_answer
         from engine.telemetry.log_redaction import redact_configuration
 
         known = self.recorder.stored.tracker.known() if self.recorder is not None else {}
