@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from engine.checks.network.catalogue import HOST_DOWN
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
@@ -206,6 +207,8 @@ def _follow_up(
     incident: IncidentLifecycleState, kind: FaultKind, confirmed: SuspectedCause | None
 ) -> str:
     """Return the template of the follow-up on a fault. A service that was stopped has not crashed."""
+    if confirmed and confirmed.finding and confirmed.finding.check == HOST_DOWN.id:
+        return "Find out why the host of {} went down."
     diagnosis = incident.last_conclusive_diagnosis
     evidence = diagnosis.hypotheses[0].evidence if diagnosis is not None else ()
     if kind is FaultKind.CRASH and any(
