@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engine.stream import devices
 from engine.stream.wire import (
     ABOUT_NODE_QUERY,
+    ABOUT_NODE_REQUEST,
     ABOUT_QUERY,
     ABOUT_REQUEST,
     CommandReply,
@@ -17,6 +18,8 @@ from engine.stream.wire import (
 
 MAX_KEYS = 1024
 """Number of idempotency keys remembered. Clients retry within seconds or not at all."""
+_NOT_CACHED = {ABOUT_NODE_QUERY, ABOUT_NODE_REQUEST, ABOUT_QUERY, ABOUT_REQUEST, devices.ABOUT}
+"""These commands are frequent and harmless to repeat, and a reply can have megabytes."""
 
 
 class Replies:
@@ -31,8 +34,8 @@ class Replies:
 
         If a command with the same idempotency key was already accepted, return its cached reply instead.
         """
-        if command.about in {ABOUT_NODE_QUERY, ABOUT_QUERY, ABOUT_REQUEST, devices.ABOUT}:
-            return await self._on_command(command)  # Not cached: harmless to repeat, and frequent.
+        if command.about in _NOT_CACHED:
+            return await self._on_command(command)
         key = command.key or command.id
         payload, answer = self._known.get(key, (command.payload, None))
         if payload != command.payload:

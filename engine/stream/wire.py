@@ -63,6 +63,8 @@ MAX_COMMAND_BYTES = 1 << 14
 """Maximum size of the signed submission in a ``SignedCommand``."""
 ABOUT_REQUEST = "wish"
 """Value of ``SignedCommand.about`` for a signed request to the engine. The reply's ``reason`` is the answer."""
+ABOUT_NODE_REQUEST = "place"
+"""Marks a node's request to join or to fetch its configuration."""
 ABOUT_NODE_QUERY = "node-query"
 """Marks a node's poll for queries, its answer to one, or its own question to the engine."""
 ABOUT_QUERY = "reading"

@@ -18,6 +18,7 @@ from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, Signed
 from engine.server.external_monitor.standby_detector import MAX_OUTAGES, EngineOutage
 from engine.stream.saved_engines import is_name
+from engine.stream.wire import ABOUT_NODE_REQUEST
 
 __all__ = [
     "ABOUT",
@@ -39,7 +40,7 @@ __all__ = [
     "token_refusal",
 ]
 
-ABOUT = "place"
+ABOUT = ABOUT_NODE_REQUEST
 """The ``about`` value of a command that carries a node's request."""
 NOT_AWAITED = "no machine is awaited as"
 """Prefix of the error for an unknown key. A one-time key also gets it once the node's own key takes effect."""
