@@ -113,10 +113,10 @@ def read_status(
         status = msgspec.msgpack.decode(signed.payload, type=kind)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
         raise Malformed(f"invalid node status: {error}") from None
-    key = actuator_keys(constitution).get(status.author)
-    if key is None and kind is NodeInfo:
-        monitor = amendments_of(constitution).posts.get(status.author)
-        key = monitor.public_key if monitor is not None else None
+    key = constitution.actuator if status.author == ACTUATOR else None
+    post = amendments_of(constitution).posts.get(status.author)
+    if post is not None and (post.post is EnrolledRole.HANDS or (kind is NodeInfo and key is None)):
+        key = post.public_key
     if key is None or status.cluster != constitution.cluster:
         raise Malformed(f"{status.author[:64]!r} is not a node of this cluster")
     if not verifier.verify(key, Domain.NODE_STATUS, signed.payload, signed.signature):
