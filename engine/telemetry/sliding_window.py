@@ -537,10 +537,9 @@ class SlidingWindow:
 
         ``before_ms`` is the time of the previous result.
         """
-        for name, view in self._lives.items():
-            if name != service and (
-                self.is_asked(name) or service not in self.manifest.callers_of(name)
-            ):
+        for name in dict.fromkeys((service, *self.manifest.dependencies_of(service))):
+            view = self._lives.get(name)
+            if view is None or (name != service and self.is_asked(name)):
                 continue
             # With checks a minute apart, the startup time is known only if an earlier check ran
             # during startup.

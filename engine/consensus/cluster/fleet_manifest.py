@@ -281,7 +281,11 @@ class Manifest(ManifestSection, frozen=True):
 
     def spec(self, name: str) -> ServiceSpec | None:
         """Return the service called ``name``, or None."""
-        return next((service for service in self.service if service.name == name), None)
+        return _index_of(self).specs.get(name)
+
+    def services_on(self, node: str) -> frozenset[str]:
+        """Return the names of the services of ``node``, which is empty for the engine's host."""
+        return _index_of(self).by_node.get(node, frozenset())
 
     def is_server(self, name: str) -> bool:
         """Check whether ``name`` must keep running because users or other services call it."""
@@ -289,20 +293,21 @@ class Manifest(ManifestSection, frozen=True):
         if spec is None or spec.job:
             return False
         serves_users = any(it.service == name for it in self.promises)
-        # Ignore guessed calls: a service that merely starts later may have been waiting for a job.
-        is_called = any(it.callee == name and it.known_by != "guess" for it in self.call)
-        return serves_users or is_called
+        return serves_users or name in _index_of(self).called
 
     def callers_of(self, name: str) -> tuple[ServiceName, ...]:
         """Return all direct and indirect callers of ``name``, nearest first."""
-        kept = _callers.get(id(self))
-        if kept is None or kept[0] is not self:
-            if len(_callers) >= MAX_CACHED_MANIFESTS:
-                _callers.clear()
-            kept = _callers[id(self)] = (self, {})
-        if name not in kept[1]:
-            kept[1][name] = self._find_callers(name)
-        return kept[1][name]
+        known = _index_of(self).callers
+        if name not in known:
+            known[name] = self._find_callers(name)
+        return known[name]
+
+    def dependencies_of(self, name: str) -> tuple[ServiceName, ...]:
+        """Return all services that the service ``name`` calls directly or indirectly."""
+        known = _index_of(self).dependencies
+        if name not in known:
+            known[name] = tuple(it.name for it in self.service if name in self.callers_of(it.name))
+        return known[name]
 
     def _find_callers(self, name: str) -> tuple[ServiceName, ...]:
         found: list[ServiceName] = []
@@ -317,9 +322,34 @@ class Manifest(ManifestSection, frozen=True):
         return tuple(found)
 
 
-_callers: dict[int, tuple[Manifest, dict[str, tuple[ServiceName, ...]]]] = {}
-"""Cache for ``callers_of``, which agents call several times a second."""
+class _ManifestIndex:
+    """Lookup tables for one manifest. Agents use them for every observation of every node."""
+
+    def __init__(self, manifest: Manifest) -> None:
+        self.manifest = manifest
+        """Keeps the manifest alive, so that no other object gets its ID."""
+        self.specs = {str(it.name): it for it in reversed(manifest.service)}
+        names: dict[str, list[str]] = {}
+        for it in manifest.service:
+            names.setdefault(it.place, []).append(it.name)
+        self.by_node = {node: frozenset(it) for node, it in names.items()}
+        # Ignore guessed calls: a service that merely starts later may have been waiting for a job.
+        self.called = {str(it.callee) for it in manifest.call if it.known_by != "guess"}
+        self.callers: dict[str, tuple[ServiceName, ...]] = {}
+        self.dependencies: dict[str, tuple[ServiceName, ...]] = {}
+
+
+_indexes: dict[int, _ManifestIndex] = {}
 MAX_CACHED_MANIFESTS = 8
+
+
+def _index_of(manifest: Manifest) -> _ManifestIndex:
+    index = _indexes.get(id(manifest))
+    if index is None:
+        if len(_indexes) >= MAX_CACHED_MANIFESTS:
+            _indexes.clear()
+        index = _indexes[id(manifest)] = _ManifestIndex(manifest)
+    return index
 
 
 def _fits_first_format(manifest: Manifest) -> bool:

@@ -174,7 +174,7 @@ def unpack_report(
     """
     place = amendments_of(constitution).places.get(report.author, "")
     is_known = place or report.author == ENGINE
-    here = {str(it.name) for it in fleet.service if is_known and it.place == place}
+    here = set(fleet.services_on(place) if is_known else ())
     reported = list(_observations(report.seen))
     # Clamp future times, which would make all other sources' data look out of date.
     seen = [
