@@ -71,10 +71,9 @@ class DuplicateServiceDetector:
 
     def on(self, node: str) -> Iterator[DuplicateService]:
         """Yield the services that were moved away from ``node`` but still ran there at its last report."""
-        nodes = {str(it.name): it.place for it in self._fleet.service}
         for (at, service), since_ms in sorted(self._since_ms.items()):
-            if at == node:
-                yield DuplicateService(service, node, nodes[service], since_ms)
+            if at == node and (spec := self._fleet.spec(service)) is not None:
+                yield DuplicateService(service, node, spec.place, since_ms)
 
 
 def _renamed(service: str, node: str) -> str:
