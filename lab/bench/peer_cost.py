@@ -44,16 +44,27 @@ def bench(peers: Path, idle_s: float) -> list[Figure]:
     """
     if problem := missing_peers(peers):
         raise CommandError(problem)
+    result = run_isolated(peer_fleet.__name__, str(peers.resolve()), str(idle_s))
+    return figures(msgspec.json.decode(result, type=dict[str, ToolCost]))
+
+
+def run_isolated(module: str, *arguments: str) -> bytes:
+    """Run ``module`` in new network, PID and mount namespaces, and return the result that it writes.
+
+    Its arguments are a temporary directory for that result, and then ``arguments``.
+
+    Raises:
+        CommandError: Namespaces are not available, or the module failed.
+    """
     unshare = shutil.which("unshare")
     if unshare is None:
         raise CommandError("unshare was not found. Install the package util-linux")
     as_root = () if os.geteuid() == 0 else ("--user", "--map-root-user")
-    with tempfile.TemporaryDirectory(prefix="ic-peers-", ignore_cleanup_errors=True) as directory:
+    with tempfile.TemporaryDirectory(prefix="ic-bench-", ignore_cleanup_errors=True) as directory:
         ended = subprocess.run(
             (
                 *(unshare, *as_root, "--net", "--pid", "--mount-proc", "--fork", "--kill-child"),
-                *(sys.executable, "-m", peer_fleet.__name__),
-                *(directory, peers.resolve(), str(idle_s)),
+                *(sys.executable, "-m", module, directory, *arguments),
             ),
             cwd=CODE_ROOT,
             stderr=subprocess.PIPE,
@@ -62,9 +73,8 @@ def bench(peers: Path, idle_s: float) -> list[Figure]:
             preexec_fn=die_with_parent_hook(os.getpid()),
         )
         if ended.returncode:
-            raise CommandError(f"the comparison failed: {ended.stderr.strip()}")
-        result = (Path(directory) / peer_fleet.RESULT).read_bytes()
-    return figures(msgspec.json.decode(result, type=dict[str, ToolCost]))
+            raise CommandError(f"the benchmark failed: {ended.stderr.strip()}")
+        return (Path(directory) / peer_fleet.RESULT).read_bytes()
 
 
 def figures(costs: Mapping[str, ToolCost]) -> list[Figure]:

@@ -42,7 +42,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(b"ok")
 
-HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+HTTPServer((sys.argv[2], int(sys.argv[1])), Handler).serve_forever()
 """
 
 
@@ -143,11 +143,24 @@ def _is_listening(port: int) -> bool:
 
 def start_fleet(directory: Path) -> subprocess.Popen[bytes]:
     """Start six HTTP services under supervisord, and wait until they listen."""
+    commands = {f"web{port}": service_command(port) for port in PORTS}
+    return start_services(directory, commands, PORTS)
+
+
+def service_command(port: int, host: str = "127.0.0.1") -> str:
+    """Return the command of a small HTTP service for ``start_services``."""
+    return f"{sys.executable} -u service.py {port} {host}"
+
+
+def start_services(
+    directory: Path, commands: Mapping[str, str], ports: Sequence[int]
+) -> subprocess.Popen[bytes]:
+    """Run the named ``commands`` under supervisord, and wait until all ``ports`` are open."""
     (directory / "service.py").write_text(_SERVICE)
     programs = "".join(
-        f"[program:web{port}]\ncommand={sys.executable} -u service.py {port}\n"
-        f"redirect_stderr=true\nstdout_logfile={directory}/web{port}.log\n"
-        for port in PORTS
+        f"[program:{name}]\ncommand={command}\n"
+        f"redirect_stderr=true\nstdout_logfile={directory}/{name}.log\n"
+        for name, command in commands.items()
     )
     (directory / "supervisord.conf").write_text(
         f"[supervisord]\nnodaemon=true\nlogfile={directory}/supervisord.out\n"
@@ -158,7 +171,7 @@ def start_fleet(directory: Path) -> subprocess.Popen[bytes]:
     )
     argv = (sys.executable, "-m", "supervisor.supervisord", "-c", directory / "supervisord.conf")
     fleet = _start("supervisord", argv)
-    _wait_for("supervisord", fleet, lambda: all(map(_is_listening, PORTS)))
+    _wait_for("supervisord", fleet, lambda: all(map(_is_listening, ports)))
     return fleet
 
 

@@ -51,6 +51,8 @@ PEERS = "peers"
 """The comparison with Netdata and Monit. ``--list`` leaves it out, because it needs both programs."""
 MAP = "map"
 """The time to map a host. ``--list`` leaves it out, because it needs nginx."""
+NODES = "nodes"
+"""The cost of 5 and 50 nodes. ``--list`` leaves it out, because it needs nginx and namespaces."""
 ABLATION = "worth"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
@@ -63,6 +65,7 @@ DURATIONS = {
     "fleet": "three minutes",
     "access-logs": "one minute",
     "map": "ten seconds",
+    "nodes": "five minutes",
     "year": "one minute",
     "library": "one minute",
     "council": "two minutes",
@@ -88,6 +91,7 @@ METHOD_NOTES = {
     "fleet": "Resource use of all swarm processes as reported by the kernel, per second of telemetry.",
     "access-logs": "CPU time on one core for synthetic logs; medians of the rounds.",
     "map": "CPU time of a first map, with one process for each site; interleaved rounds, medians.",
+    "nodes": "CPU time and memory of the processes on the engine's host, as reported by the kernel.",
     "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
     "library": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
     "council": (
@@ -110,7 +114,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "subject",
         nargs="?",
         action=RenamedChoice,
-        choices=(*SUBJECTS, PEERS, MAP, ABLATION),
+        choices=(*SUBJECTS, PEERS, MAP, NODES, ABLATION),
         help="run the benchmark with this name; --list shows the names",
     )
     parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
@@ -262,10 +266,14 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
 
             measure = {"access-logs": access_logs.bench, "year": year.bench}[subject]
             return [lambda: measure(args.repeat or STARTS, sitting)]
-        case "map":
-            from lab.bench import site_map
+        case "map" | "nodes" as subject:
+            from lab.bench import node_cost, site_map
 
-            return [lambda: site_map.bench(args.repeat or 3 * STARTS)]
+            scaling = {
+                "map": lambda: site_map.bench(args.repeat or 3 * STARTS),
+                "nodes": lambda: node_cost.bench(args.idle),
+            }
+            return [scaling[subject]]
         case "library":
             from lab.bench import runbook_search
 
