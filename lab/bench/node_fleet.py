@@ -27,6 +27,7 @@ from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
 from engine.core.paths import DataPaths
+from engine.core.process.priority import raise_priority
 from engine.core.process.supervisor import read_states
 from engine.server.agent_replacement import MAIN
 from engine.server.live_telemetry import LiveTelemetrySources
@@ -229,6 +230,7 @@ async def _measure_steps(
     directory: Path, settle_s: float, measured_s: float, counts: Sequence[int]
 ) -> None:
     engine_pid, costs = _start_host(directory), list[FleetCost]()
+    raise_priority()  # As a real node does. Otherwise its connections time out on a busy machine.
     async with asyncio.TaskGroup() as tasks:
         fleet = _GrowingFleet(directory, engine_pid, tasks)
         token = await fleet.create_token()
