@@ -1,12 +1,12 @@
 """Creates the collectors of all groups of checks for one machine."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
-from engine.checks.mapping.collectors import MapCollector
+from engine.checks.mapping.collectors import MapCollector, MapExtension
 from engine.checks.network.collectors import NetworkCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
@@ -23,11 +23,12 @@ def machine_collectors(
     traffic: TrafficInputs | None = None,
     synthetic: SyntheticInputs | None = None,
     connections: Sequence[Connection] = (),
+    cluster: Callable[[], MapExtension | None] | None = None,
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
     ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
-    ``connections`` are the calls that the settings list.
+    ``connections`` are the calls that the settings list. ``cluster`` adds Kubernetes to the map.
     """
     if config.host:
         yield from host_collectors(config.expendable)
@@ -38,7 +39,7 @@ def machine_collectors(
     if services:
         yield sockets
     if services and config.map:
-        yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings))
+        yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster))
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs

@@ -132,7 +132,7 @@ class RouteDiagnoser:
             is_address = it.port >= MIN_PORT
             if service is None and it.name in self._deleted_ms:
                 yield self._missing_service(it)
-            elif is_address and not self._has(it.name, it.port):
+            elif is_address and not self.has_port(it.name, it.port):
                 yield self._wrong_address(maker, it)
             elif is_address and service and (fault := self._without_endpoints(service)):
                 yield fault
@@ -237,7 +237,7 @@ class RouteDiagnoser:
             )
         for name, port in _service_references(entry.spec):
             service = self.services.get(name)
-            if not self._has(name, port):
+            if not self.has_port(name, port):
                 detail = f"backend {valid_name(name)}{f':{valid_name(port)}' if port else ''}"
                 changed_ms = service.edited_ms if service else self._deleted_ms.get(name, 0)
                 since_ms = max(entry.edited_ms, changed_ms)
@@ -263,9 +263,9 @@ class RouteDiagnoser:
         """Return the existing Services that an Ingress names, and whether all its backends exist."""
         named = [*_service_references(route.spec)]
         there = {name for name, _ in named if name in self.services}
-        return there, all(self._has(*it) for it in named)
+        return there, all(self.has_port(*it) for it in named)
 
-    def _has(self, name: str, port: object) -> bool:
+    def has_port(self, name: str, port: object) -> bool:
         """Check whether the named Kubernetes Service exists and exposes ``port``.
 
         A headless or ExternalName Service counts as exposing every port.

@@ -7,6 +7,7 @@ from functools import partial
 
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.collectors import machine_collectors
+from engine.checks.mapping.collectors import MapExtension
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.collectors import STATE_DIRECTORY, SyntheticInputs
 from engine.checks.traffic.collectors import TrafficInputs
@@ -39,12 +40,14 @@ async def run_checks(
     fleet: Manifest | None = None,
     targets: Callable[[], tuple[ServiceTarget, ...]] | None = None,
     walked: Callable[[], Sequence[WalkedService]] | None = None,
+    cluster: Callable[[], MapExtension | None] | None = None,
 ) -> AsyncGenerator[CheckScheduler | None]:
     """Run this machine's checks and publish their results while the context is open.
 
     Meanwhile, ``evidence`` can take snapshots of this machine. The discovered workloads of ``fleet``
     are checked too. ``targets`` returns the services, if they can change meanwhile.
     ``walked`` describes them for the walks, which do not run without it.
+    ``cluster`` adds Kubernetes to the map.
     """
     if not has_checks(settings, paths):
         yield None
@@ -68,6 +71,7 @@ async def run_checks(
             FleetHosts(paths, settings).addresses,
         ),
         connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
+        cluster=cluster,
     )
     checks_machine = has_machine_checks(settings, paths)
 

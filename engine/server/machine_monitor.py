@@ -2,9 +2,11 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
+from engine.checks.mapping.collectors import MapCollector, MapExtension
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.collectors import STATE_DIRECTORY
 from engine.checks.traffic.collectors import TrafficCollector
@@ -13,6 +15,7 @@ from engine.config.loader import EngineSettings, manifest_of, settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.check_service import run_checks, service_targets
 from engine.server.evidence_recorder import EvidenceRecorder
@@ -23,6 +26,9 @@ from engine.topology.model import Connection, Omission
 from engine.topology.peers import Announcement
 from engine.topology.references import References, references_in
 from engine.walk.model import WalkedService
+
+if TYPE_CHECKING:
+    from engine.remediation.orchestrators.kubernetes.watch.mapping import ClusterMapper
 
 
 class MachineMonitor:
@@ -124,6 +130,7 @@ class MachineMonitor:
             *(self._evidence, fleet),
             targets=self._targets,
             walked=self._walked,
+            cluster=self._cluster,
         ) as self._checks:
             if self._checks is not None:
                 self._checks.peers = lambda: self.exchange.peers
@@ -135,6 +142,18 @@ class MachineMonitor:
 
     def _targets(self) -> tuple[ServiceTarget, ...]:
         return service_targets(*self._current[:2], self._processes_of) if self._current else ()
+
+    def _cluster(self) -> MapExtension | None:
+        resources = self._current[1].resources.items() if self._current else ()
+        workloads = {name: it for name, it in resources if isinstance(it, Kubernetes)}
+        return self._cluster_mapper.snapshot(workloads) if workloads else None
+
+    @cached_property
+    def _cluster_mapper(self) -> "ClusterMapper":
+        # Import lazily: a machine without a cluster needs no HTTP client.
+        from engine.remediation.orchestrators.kubernetes.watch.mapping import ClusterMapper
+
+        return ClusterMapper()
 
     def _walked(self) -> list[WalkedService]:
         if self._current is None:

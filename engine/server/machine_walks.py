@@ -51,6 +51,11 @@ def run_walks(
         Malformed: ``target`` is no site and no service of this machine.
     """
     system_map = report.system_map or SystemMap()
+    # A walk reads this machine's processes and files, and an Ingress has none.
+    system_map = replace(
+        system_map, sites=tuple(it for it in system_map.sites if not it.is_ingress)
+    )
+    report = replace(report, system_map=report.system_map and system_map)
     sites, names = _select(target, system_map, services) if target else _all(report, services)
     machine = _Machine(
         services, report, settings, requests, LocalSystem(services, TIMEOUT_S, reached)

@@ -40,8 +40,11 @@ class Instance(MapPart, frozen=True):
     """One running replica of a service."""
 
     pid: int
+    """0 for a pod."""
     container: str = ""
     node: str = ""
+    """For a pod, its Kubernetes node."""
+    pod: str = ""
 
 
 class Service(MapPart, frozen=True):
@@ -67,6 +70,8 @@ class Route(MapPart, frozen=True):
     callees: tuple[str, ...] = ()
     """The services and external dependencies at ``upstreams``. Empty if nothing is known there."""
     directory: str = ""
+    has_endpoint: bool | None = None
+    """Whether the Kubernetes Service at ``upstreams`` has a ready pod. None if that is not known."""
 
     @property
     def is_embedded(self) -> bool:
@@ -90,6 +95,8 @@ class Site(MapPart, frozen=True):
     error_logs: tuple[str, ...] = ()
     certificates: tuple[str, ...] = ()
     node: str = ""
+    is_ingress: bool = False
+    """Whether ``proxy`` names a Kubernetes Ingress and no service. ``address`` is its load balancer."""
 
     @property
     def callees(self) -> tuple[str, ...]:
@@ -149,3 +156,5 @@ class SystemMap(MapPart, frozen=True):
     connections: tuple[Connection, ...] = ()
     omissions: tuple[Omission, ...] = ()
     upstreams: tuple[RemoteUpstream, ...] = ()
+    is_partial: bool = False
+    """Whether sites may be missing because a namespace's Ingresses cannot be read."""

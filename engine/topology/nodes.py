@@ -14,10 +14,18 @@ def on_node(system_map: SystemMap, node: str, services: Collection[str]) -> Syst
         system_map,
         hosts=tuple(replace(it, node=node) for it in system_map.hosts[:1]),
         sites=tuple(
-            replace(it, node=node) for it in system_map.sites[:MAX_SITES] if it.proxy in services
+            replace(it, node=node)
+            for it in system_map.sites[:MAX_SITES]
+            if it.proxy in services or (it.is_ingress and set(it.callees) <= set(services))
         ),
         services=tuple(
-            replace(it, node=node, instances=tuple(replace(one, node=node) for one in it.instances))
+            replace(
+                it,
+                node=node,
+                instances=tuple(
+                    one if one.pod else replace(one, node=node) for one in it.instances
+                ),
+            )
             for it in system_map.services
             if it.name in services
         ),

@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from engine.topology.builder import is_external
-from engine.topology.model import Connection, Omission, Route, Site, SystemMap
+from engine.topology.model import Connection, Instance, Omission, Route, Site, SystemMap
 from engine.topology.proxy.model import RouteKind
 
-MAX_DEPTH, MAX_LISTENERS_SHOWN = 8, 3
+MAX_DEPTH, MAX_LISTENERS_SHOWN, MAX_NODES_SHOWN = 8, 3, 3
 
 
 class TreeNode(NamedTuple):
@@ -98,9 +98,17 @@ class _Tree:
         more = len(texts) - MAX_LISTENERS_SHOWN
         yield ", ".join(texts[:MAX_LISTENERS_SHOWN]) + (f" and {more} more" if more > 0 else "")
         yield "job" if service.is_job else ""
-        yield f"{len(service.instances)} instances" if len(service.instances) > 1 else ""
+        yield _instances_text(service.instances)
         yield "monitored only" if service.is_monitored_only else ""
         yield f"on node {service.node}" if service.node else ""
+
+
+def _instances_text(instances: Sequence[Instance]) -> str:
+    count, nodes = len(instances), sorted({it.node for it in instances if it.pod})
+    if not nodes:
+        return f"{count} instances" if count > 1 else ""
+    where = ", ".join(nodes) if len(nodes) <= MAX_NODES_SHOWN else f"{len(nodes)} nodes"
+    return f"{count} pod{'s' * (count > 1)} on {where}"
 
 
 def tree_lines(

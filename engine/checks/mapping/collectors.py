@@ -21,12 +21,15 @@ from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CollectorStatus
 from engine.checks.traffic_readings import ServiceSockets
 from engine.topology.builder import MapMemory, build_map, is_external
-from engine.topology.model import Connection, Host, Omission
+from engine.topology.model import Connection, Host, Omission, SystemMap
 
 INTERVAL_S, DEEP_INTERVAL_S, MAX_INTERVAL_S = 10.0, 3.0, 30.0
 PAUSE_FACTOR = 200
 """The pause is this multiple of a run's CPU time, and a tenth of that during an incident."""
 MAX_SAMPLES, MAX_LEFT_OUT = 256, 128
+
+MapExtension = Callable[[SystemMap], CollectorResult]
+"""Adds a cluster's sites and pods to a machine's map, and reports what it cannot read."""
 
 
 class MapCollector(Collector):
@@ -43,8 +46,12 @@ class MapCollector(Collector):
         declared: Sequence[Connection] = (),
         state_dir: Path | None = None,
         sockets: Callable[[], Sequence[ServiceSockets]] = tuple,
+        cluster: Callable[[], MapExtension | None] | None = None,
     ) -> None:
         """Start from the map in ``state_dir``. ``sockets`` returns for whom each service waits."""
+        self._cluster = cluster
+        self._extension: MapExtension | None = None
+        self._extended: object = None
         self._declared, self._sockets = declared, sockets
         self._file = StoredValue(state_dir, "map.json", MapMemory)
         self._memory: MapMemory | None = None
@@ -64,6 +71,10 @@ class MapCollector(Collector):
     ) -> None:
         """Look at the current connections, for the next run. Many last only as long as a request."""
         self._samples.append(SocketSample(services, only).sockets)
+
+    def prepare(self) -> None:
+        """Take the cluster's current objects."""
+        self._extension = self._cluster() if self._cluster else None
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the services, and return the map."""
@@ -85,10 +96,15 @@ class MapCollector(Collector):
         found = external_findings(system_map, self._sockets(), context.peers.node_of)
         findings = self._debouncer.apply(found, now_ms)
         connected = {to for it in current.sockets.values() for to in it.connected}
+        added = self._extension(system_map) if self._extension else CollectorResult()
         pause_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
         self.deep_interval_s = max(DEEP_INTERVAL_S, pause_s / 10)
         # What has just changed may still be starting, and may not listen yet.
         is_settled = before.system_map.services == system_map.services
+        if added.system_map is not None:
+            system_map = added.system_map
+            is_settled &= self._extended == (system_map.sites, system_map.services)
+            self._extended = system_map.sites, system_map.services
         self.interval_s = max(INTERVAL_S, pause_s) if is_settled else self.deep_interval_s
         return CollectorResult(
             tuple(findings),
@@ -102,7 +118,8 @@ class MapCollector(Collector):
                 )
                 for it in readings
                 if it.error
-            ),
+            )
+            + added.unavailable,
             system_map=replace(
                 system_map, omissions=(*system_map.omissions, *self.left_out[:MAX_LEFT_OUT])
             ),

@@ -30,6 +30,7 @@ from engine.checks.sites.findings import (
     site_health,
 )
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult, Uptime
+from engine.checks.sites.ingresses import ingress_result
 from engine.checks.sites.outages import separated
 from engine.checks.sites.read.probes import TIMEOUT_S, probe_page, probe_port
 from engine.checks.sites.settings import SiteConfig
@@ -165,9 +166,10 @@ class SiteCollector(Collector):
             has_symptom = symptoms != last_symptoms and not history.is_known_problem
             is_triggered = (own != last_own or has_symptom) and age_ms >= gap_ms
             is_due = is_triggered or not 0 <= age_ms < history.interval_ms(now_ms)
-            is_idle = (is_starting or isinstance(target, PortTarget)) and not pids.get(
-                target.server
+            needs_process = isinstance(target, PortTarget) or (
+                is_starting and not target.site.is_ingress
             )
+            is_idle = needs_process and not pids.get(target.server)
             is_repeat = context.once and key in self._events
             if (
                 not is_due
@@ -197,7 +199,7 @@ class SiteCollector(Collector):
 
     def _trace(self, target: Target, probe: Future[ProbeResult], context: CheckContext) -> None:
         """Sample the backend's connections while it handles a probe."""
-        if self._sample is None or isinstance(target, PortTarget):
+        if self._sample is None or isinstance(target, PortTarget) or target.site.is_ingress:
             return
         name, count = target.key, self._traces.get(target.key, 0)
         if count >= TRACED_PROBES:
@@ -215,6 +217,9 @@ class SiteCollector(Collector):
         history: ProbeHistory,
     ) -> None:
         try:
+            if isinstance(target, PageTarget) and target.site.is_ingress:
+                future.set_result(self._probe_ingress(target, history))
+                return
             pid = next(filter(network_of, pids), 0)
             if pid:
                 history.is_on_host = network_of(pid) == network_of("self")
@@ -233,6 +238,14 @@ class SiteCollector(Collector):
         except Exception as error:
             future.set_exception(error)
 
+    def _probe_ingress(self, target: PageTarget, history: ProbeHistory) -> ProbeResult:
+        probe = None
+        if target.site.address and target.is_requested:
+            probe = probe_page(target, 0, self._probe_timeout_s)
+        else:
+            history.was_complete = False  # Otherwise only a page could end an outage.
+        return ingress_result(target, probe, has_served=history.was_complete)
+
     def _record(self, context: CheckContext, pids: Mapping[str, Sequence[int]]) -> None:
         for key in [key for key, it in self._running.items() if it.done()]:
             future, target = self._running.pop(key), self._targets.get(key)
@@ -243,10 +256,14 @@ class SiteCollector(Collector):
                 continue
             self._denied.discard(target.server)
             result = future.result()
+            # A pod has no process on this machine, even while it works.
+            is_local = isinstance(target, PortTarget) or not target.site.is_ingress
             self._memory.probes[key].add(
                 result,
                 context.now_ms,
-                is_certain=result.is_connected and any(pids.get(it) == () for it in target.callees),
+                is_certain=is_local
+                and result.is_connected
+                and any(pids.get(it) == () for it in target.callees),
                 is_proof=isinstance(target, PortTarget) or not target.has_no_backend,
             )
 
@@ -281,7 +298,8 @@ class SiteCollector(Collector):
         )
         expected = {it.name for it in self._pages}
         expected.update(retired_sites(self._memory, pids, context.now_ms))
-        yield from removal_findings(self._memory.worked, expected, context.now_ms)
+        if not self._map.is_partial:
+            yield from removal_findings(self._memory.worked, expected, context.now_ms)
         for key, target in self._targets.items():
             history = self._memory.probes[key]
             if (

@@ -67,7 +67,10 @@ def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:
     if page is None or (result := page[1].result) is None:
         why = "not probed yet" if pages else "its probe is turned off"
         return SiteHealth(
-            site.name, detail=why if site.address else f"{site.proxy} does not listen for it"
+            site.name,
+            detail=why
+            if site.address or site.is_ingress
+            else f"{site.proxy} does not listen for it",
         )
     target, history = page
     state = Availability.UP if result.is_complete else Availability.UNKNOWN
@@ -107,13 +110,19 @@ def site_finding(
     options = (
         "-skL" if result.status == 200 else "-skI"
     )  # Only an error page's text shows the error.
+    command: tuple[str, ...] = ("curl", options, "--connect-to", f"::{site.address}", target.url)
+    request = f"GET {target.path}"
+    if site.is_ingress and result.is_connected and not result.status:
+        namespace, _, name = site.proxy.rpartition(" ")[2].partition("/")
+        command = ("kubectl", "--namespace", namespace, "describe", "ingress", name)
+        request = f"route {target.path}"
     return CheckFinding(
         check=SITE_DOWN.id,
         severity=_severity(history, once=once),
         object=CheckedObject("site", site.name),
-        summary=f"{site.name} is down (GET {target.path}: {result.detail}{origin}).",
-        next_command=shlex.join(("curl", options, "--connect-to", f"::{site.address}", target.url)),
-        service=backends[0] if len(backends) == 1 else site.proxy,
+        summary=f"{site.name} is down ({request}: {result.detail}{origin}).",
+        next_command=shlex.join(command),
+        service=backends[0] if len(backends) == 1 else "" if site.is_ingress else site.proxy,
         affected=tuple(backends) if len(backends) > 1 else (),
         value=result.status,
         since_ms=history.since_ms,

@@ -39,6 +39,8 @@ class PageTarget(NamedTuple):
     """The route that most likely serves the page."""
     is_mount: bool = False
     """Whether only files suggest an application there. Its results count once it has served a page."""
+    is_requested: bool = True
+    """False if only the endpoints of an Ingress's route are checked."""
 
     @property
     def key(self) -> str:
@@ -81,11 +83,23 @@ class PortTarget(NamedTuple):
 
 def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]:
     """Return the front page of ``site``, and the prefix of each further backend or mounted application."""
-    if site.address is None:
+    if site.address is None and not site.is_ingress:
         return []
     for it in settings:
         if any(fnmatchcase(name, it.name.lower()) for name in (site.name, *site.host_names)):
             return [PageTarget(site, path, _route_of(site, path)) for path in it.paths]
+    pages = _entry_pages(site) if site.address else []
+    # The endpoints of an Ingress's other backends need no request.
+    for route in site.routes if site.is_ingress else ():
+        if all(
+            it.path != route.path and (it.route and it.route.upstreams) != route.upstreams
+            for it in pages
+        ):
+            pages.append(PageTarget(site, route.path, route, is_requested=False))
+    return pages
+
+
+def _entry_pages(site: Site) -> list[PageTarget]:
     front = _route_of(site, "/")
     found = {front.upstreams if front else (): PageTarget(site, "/", front)}
     mounts: dict[str, PageTarget] = {}

@@ -225,10 +225,10 @@ def _failing_services(
     if health.state is not Availability.DOWN:
         return ()
     if outage is not None and (outage.affected or outage.service != site.proxy):
-        return outage.affected or (outage.service,)
+        return outage.affected or tuple(filter(None, (outage.service,)))
     backends = tuple(it for it in site.callees if not is_external(it))
     # A forgotten virtual host must not mark the proxy of all other sites for good.
-    return (*backends, site.proxy) if health.has_worked else backends
+    return (*backends, site.proxy) if health.has_worked and not site.is_ingress else backends
 
 
 def _with_outages(

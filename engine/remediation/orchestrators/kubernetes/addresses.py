@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from engine.kubernetes_diagnosis.sites import LITERAL_PREFIX
 from engine.remediation.orchestrators.discovered import ANY_MACHINE, ExposedAddress, ExposureKind
 from engine.remediation.orchestrators.health_checks import is_health_path
 
@@ -18,8 +19,6 @@ MAX_NODES = 2
 _WEB_PORTS = {HTTP, HTTPS, 3000, 5000, 8000, 8080, 8443}
 _HTTP_PORT_NAME = re.compile(r"https?\b|web\b", re.IGNORECASE)
 _NON_HTTP_PORT_NAME = re.compile(r"grpc|metrics", re.IGNORECASE)
-_PLAIN = re.compile(r"/[\w./~-]*")
-"""Matches the literal prefix of an Ingress path, before any controller-specific pattern."""
 
 
 class _Probe(NamedTuple):
@@ -115,7 +114,7 @@ def _by_ingress(
     for rule in rules:
         host = str(rule.get("host") or "")
         paths = [
-            plain[0] if (plain := _PLAIN.match(str(it.get("path") or "/"))) else "/"
+            plain[0] if (plain := LITERAL_PREFIX.match(str(it.get("path") or "/"))) else "/"
             for it in (rule.get("http") or {}).get("paths") or ()
             if ((it.get("backend") or {}).get("service") or {}).get("name") in names
         ]

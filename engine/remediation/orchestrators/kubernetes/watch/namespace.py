@@ -17,7 +17,7 @@ from engine.remediation.orchestrators.kubernetes.watch.collection import Watched
 from engine.remediation.orchestrators.kubernetes.watch.shared import SharedWorkers
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 
-__all__ = ["NamespaceCache", "describe_gaps", "namespace_cache"]
+__all__ = ["NamespaceCache", "caches_in_use", "describe_gaps", "namespace_cache"]
 
 _CLUSTER_WIDE = SharedWorkers[WatchedCollection]()
 
@@ -35,8 +35,8 @@ class NamespaceCache:
         """The number of workloads that are not monitored because the fleet is full."""
         self.histories = defaultdict[type, FindingHistory](FindingHistory)
         """What each kind of reader has seen. The readers themselves end when the fleet changes."""
-        self._namespace = binding.namespace
-        self._kubectl = binding.kubectl
+        self.namespace = binding.namespace
+        self.kubectl = binding.kubectl
         self._cluster = binding.anywhere
         self._own = [
             WatchedCollection(api, it, binding.namespace) for it in RESOURCES if it.is_namespaced
@@ -80,26 +80,28 @@ class NamespaceCache:
         await self.wait_until_read(kinds, max_age_s)
         for kind in kinds:
             if error := self.collections[kind].error:
-                command = " ".join((*self._kubectl, "get", kind))
+                command = " ".join((*self.kubectl, "get", kind))
                 raise StateUnavailableError(explain_failure(error), command)
 
     def describe_gaps(self) -> str:
         """Describe which kinds of the namespace cannot be seen. Return an empty string if all can."""
         if self.left_out:
             return (
-                f"{self.left_out} workloads in {self._namespace} are not monitored, because the "
+                f"{self.left_out} workloads in {self.namespace} are not monitored, because the "
                 "fleet is full. Exclude some in [[kubernetes]], or run another instance"
             )
-        if forbidden := [it.resource.plural for it in self._own if it.is_forbidden]:
+        # The map reports forbidden Ingresses, which no service's status needs.
+        needed = [it for it in self._own if not (it.is_forbidden and it.resource.kind == "Ingress")]
+        if forbidden := [it.resource.plural for it in needed if it.is_forbidden]:
             return (
-                f"cannot see {', '.join(forbidden)} in {self._namespace}: no permission to list "
+                f"cannot see {', '.join(forbidden)} in {self.namespace}: no permission to list "
                 f"them. See: {COMMAND} connect --print-permissions"
             )
-        failed = [it for it in self._own if it.has_failed]
+        failed = [it for it in needed if it.has_failed]
         if not failed:
             return ""
         kinds = ", ".join(it.resource.plural for it in failed)
-        return f"cannot see {kinds} in {self._namespace}: {failed[0].error}"
+        return f"cannot see {kinds} in {self.namespace}: {failed[0].error}"
 
     def text(self, kinds: Iterable[str]) -> str:
         """Return the objects of ``kinds`` as the JSON list that ``kubectl get`` would print."""
@@ -109,9 +111,14 @@ class NamespaceCache:
 _NAMESPACES = SharedWorkers[NamespaceCache]()
 
 
+def caches_in_use() -> list[NamespaceCache]:
+    """Return the copies that this process keeps current."""
+    return _NAMESPACES.in_use()
+
+
 def describe_gaps() -> str:
     """Describe what cannot be seen in the first namespace that has a gap, even one without services."""
-    return next(filter(None, (it.describe_gaps() for it in _NAMESPACES.in_use())), "")
+    return next(filter(None, (it.describe_gaps() for it in caches_in_use())), "")
 
 
 @contextmanager
