@@ -21,6 +21,7 @@ from engine.remediation.orchestrators.kubernetes import object_store
 from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
 from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
 from engine.remediation.orchestrators.kubernetes.watch import api, collection
+from engine.remediation.orchestrators.kubernetes.watch.mapping import ClusterMapper
 from engine.remediation.orchestrators.kubernetes.watch.namespace import (
     NamespaceCache,
     namespace_cache,
@@ -32,6 +33,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.server import workload_discovery
 from engine.server.change_delivery import ChangeSender
 from engine.server.executors import open_executor
+from engine.topology.model import Service, SystemMap
 from tests.fleet.executor_harness import open_harness
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.until import until
@@ -138,6 +140,23 @@ async def test_an_account_without_watch_is_polled_and_a_forbidden_kind_is_report
     await until(lambda: reader.status.services[0].changes[-1].release.startswith("2@"), 60)
     cluster.forbidden = set()
     await until(lambda: not reader.status.partly, 60)
+
+
+async def test_forbidden_ingresses_are_reported_once_and_by_the_map(
+    cluster: Cluster, cache: NamespaceCache
+) -> None:
+    cluster.forbidden = {("list", "ingresses"), ("watch", "ingresses")}
+    cluster.end_watches()
+    await until(lambda: cache.collections["ingresses"].is_forbidden, 60)
+
+    result = ClusterMapper().snapshot({"orders": ORDERS})(SystemMap(services=(Service("orders"),)))
+
+    (gap,) = result.unavailable
+    assert gap.error.startswith("no permission to list Ingresses in shop.")
+    assert not cache.describe_gaps()
+    assert result.system_map is not None
+    assert result.system_map.is_partial
+    assert [bool(it.pod) for it in result.system_map.services[0].instances] == [True, True]
 
 
 async def test_the_state_before_an_action_is_listed_and_not_taken_from_the_watch(
