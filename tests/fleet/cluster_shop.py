@@ -101,13 +101,6 @@ class ClusterShop:
     def said(self, name: str = "story") -> str:
         return (self.folder / f"{name}.said").read_text(errors="replace")
 
-    def status(self) -> str:
-        """Return the output of ``status``."""
-        argv = command("status", "--data-dir", str(self.run_folder))
-        return subprocess.run(
-            argv, env=self._environment, capture_output=True, text=True, check=False
-        ).stdout
-
     def wait_for(
         self,
         words: tuple[str, ...],

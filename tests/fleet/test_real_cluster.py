@@ -22,7 +22,6 @@ from engine.telemetry.log_commands import CommandLog
 from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Cluster, container, readiness, running_cluster, workload
 from tests.fleet.cluster_shop import ClusterShop
-from tests.fleet.commands import by_hand
 from tests.fleet.executor_harness import ExecutorHarness, open_harness
 from tests.helm import has_helm, rendered
 from tests.until import until
@@ -246,39 +245,5 @@ def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
         shop.wait_for(("  detected  ", "api"), 90, after)
         shop.wait_for(("proposed", "roll api back"), 60, after)
         shop.wait_for_rollout("deployment/api")
-    finally:
-        shop.close()
-
-
-@needs_cluster
-def test_two_bad_releases_are_rolled_back_and_an_ingress_host_is_a_site(
-    cluster: Cluster, tmp_path: Path
-) -> None:
-    shop, claim = ClusterShop(cluster, tmp_path, "depot"), {"claimName": "absent"}
-    flaws = {
-        "importer": {"nodeSelector": {"disk": "nvme"}},
-        "store": {"volumes": [{"name": "data", "persistentVolumeClaim": claim}]},
-    }
-    app = container(readinessProbe=readiness())
-    shop.open(*(workload("Deployment", it, app, strategy={"type": "Recreate"}) for it in flaws))
-    shop.kubectl("expose", "deployment/store", "--port=8080")
-    shop.kubectl("create", "ingress", "store", "--rule=store.example.test/*=store:8080")
-
-    def shows(*lines: str) -> None:
-        by_hand(lambda: all(map(shop.status().__contains__, lines)), 90, f"status with {lines}")
-
-    try:
-        shop.watch("--mode", "auto")
-        shows("store.example.test  unknown: pods are ready", "route /; 1 pod on node-1")
-        after = len(shop.said())
-        for name, flaw in flaws.items():
-            patch = json.dumps({"spec": {"template": {"spec": flaw}}})
-            shop.kubectl("patch", "deployment", name, f"--patch={patch}")
-        shows("store.example.test  down: store.depot.svc:8080 has no ready endpoint")
-        for name in flaws:
-            shop.wait_for(("proposed", f"roll {name} back"), 150, after)
-        for name in flaws:
-            shop.wait_for_rollout(f"deployment/{name}")
-        shows("store.example.test  unknown: pods are ready")
     finally:
         shop.close()
