@@ -18,6 +18,8 @@ from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 MIN_LINES = 2
 CURRENT_MS = 30_000
 """The period in which a service must log the error ``MIN_LINES`` times."""
+SPREAD_MS = 15_000
+"""An error may be logged this long before it has spread through its callers and fails the probe."""
 _SERVER_ERRORS = frozenset(map(status_reason, range(500, 600)))
 _GATEWAY_ERRORS = frozenset(map(status_reason, (502, 503, 504)))
 
@@ -79,7 +81,8 @@ def _new_error(
     healthy += [
         (step.begin_ms, step.end_ms)
         for before, step in pairwise(steps)
-        if not (before.counts.errors or step.counts.errors) and step.end_ms <= answers.since_ms
+        if not (before.counts.errors or step.counts.errors)
+        and step.end_ms <= answers.since_ms - SPREAD_MS
     ]
     routine = {it.template for period in healthy for it in window.logs(service, *period)}
     new = (it for it in errors if it.template not in routine)

@@ -218,3 +218,11 @@ def test_a_deployment_of_a_service_and_its_store_opens_nothing() -> None:
     site.run(30, 200)
 
     assert site.statuses == []
+
+
+def test_an_error_that_takes_seconds_to_reach_the_probe_is_still_new() -> None:
+    site = Site()
+    site.run(9, 200, NO_REDIS)
+    site.run(9, 500, NO_REDIS)
+
+    assert list(new_errors(site.windows[0], site.now_ms)) == [SHOP]
