@@ -4,6 +4,7 @@ from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.core.types import FaultKind, ServiceName
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
+from engine.symptoms.new_errors import new_errors
 from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
@@ -26,7 +27,7 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
     manifest = window.manifest
     found: dict[ServiceName, TrackedFinding] = {}
     for it in window.checks.critical(now_ms):
-        if not it.is_traffic or it.is_silence or not it.service:
+        if not it.is_traffic or it.is_silence or not it.service or _has_no_endpoint(window, it):
             continue
         proxy = _proxy_broken_by_restart(window, it)
         if proxy is not None and not _is_unhealthy(window, it.service, now_ms):
@@ -43,9 +44,17 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
         )
         for suspect in released if is_proxy else [it.service]:
             needed = with_dependencies((suspect,), manifest) - {suspect}
-            if not any(_is_troubled(window, name, now_ms) for name in needed):
+            is_passed_on = any(_is_troubled(window, name, now_ms) for name in needed)
+            if not is_passed_on and needed.isdisjoint(new_errors(window, now_ms)):
                 found.setdefault(suspect, it)
     return found
+
+
+def _has_no_endpoint(window: SlidingWindow, finding: TrackedFinding) -> bool:
+    """Check whether an Ingress has no pod to send requests to, so that the service returned no error."""
+    site = window.checks.sites.get(finding.site)
+    routes = site.routes if site is not None else ()
+    return any(it.has_endpoint is False and finding.service in it.callees for it in routes)
 
 
 def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
