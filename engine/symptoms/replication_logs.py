@@ -9,6 +9,8 @@ from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
 from engine.telemetry.sliding_window import SlidingWindow
 
 RECENT_MS = 60_000
+CHECK_DELAY_MS = 25_000
+"""How long the checks get to show that a refused login is that of a replica."""
 _LOST_STREAM = re.compile(
     r"the primary server|WAL stream|terminating walreceiver|due to administrator command"
 )
@@ -34,7 +36,11 @@ def logs_only_replication(window: SlidingWindow, signal: SignalId, now_ms: int) 
         for ends in ((it.caller, it.callee) for it in window.manifest.call)
     )
     lines = window.logs(service, max(0, now_ms - RECENT_MS), now_ms + 1)
-    errors = [it.template for it in lines if it.level in HIGH_SEVERITY_LEVELS]
+    errors = [it for it in lines if it.level in HIGH_SEVERITY_LEVELS]
+    refusals = [it for it in errors if _REFUSED_LOGIN.search(it.template)]
+    earlier = window.logs(service, max(0, now_ms - RECENT_MS), now_ms - CHECK_DELAY_MS)
+    is_new = not any(_REFUSED_LOGIN.search(it.template) for it in earlier)
+    is_excused = is_stopped or (is_new and checks.has_replica(service))
     return bool(errors) and all(
-        _LOST_STREAM.search(it) or (is_stopped and _REFUSED_LOGIN.search(it)) for it in errors
+        _LOST_STREAM.search(it.template) or (is_excused and it in refusals) for it in errors
     )

@@ -26,6 +26,7 @@ from engine.checks.network.catalogue import CHECK_IDS as NETWORK_CHECK_IDS
 from engine.checks.network.verdicts import undecided_services
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.store_roles import primaries_of
 from engine.checks.traffic_readings import (
     MAX_READINGS,
     UNPROBED_ROUTES,
@@ -231,6 +232,11 @@ class CheckResults:
         """Check whether ``service`` has a collector for ``check``, even one that cannot run."""
         statuses = (it for _, report in self._reports.values() for it in report.collectors)
         return any(it.service == service and check in it.checks for it in statuses)
+
+    def has_replica(self, service: str) -> bool:
+        """Check whether ``service`` is the primary of a monitored replica."""
+        roles = [it for _, report in self._reports.values() for it in report.roles]
+        return any(service in primaries_of(it, roles) for it in roles)
 
     def has_run(self, check: str, service: str, now_ms: int) -> bool:
         """Check whether a recent report shows that ``check`` ran for ``service``."""

@@ -137,3 +137,16 @@ def test_only_the_retries_of_a_replica_are_left_to_the_checks():
     site.run(1)
     assert is_left_after("FATAL: role <text> is not permitted to log in")
     assert not is_left_after("PANIC: could not write to file")
+
+
+def test_a_refused_login_on_a_primary_waits_briefly_for_the_check_of_its_replica():
+    site = Site(checks=CHECKS)
+    window, signal = site.windows[0], SignalId(DB, SignalKind.LOGS)
+    roles = (StoreRole(DB, Role.PRIMARY, "7"), StoreRole("copy", Role.REPLICA, "7"))
+    window.checks.add(CheckReport(at_ms=1, node="db2", roles=roles), site.now_ms, window.manifest)
+    window.add(
+        LogObservation(site.now_ms, DB, "critical", "role <text> is not permitted to log in", 5)
+    )
+    assert logs_only_replication(window, signal, site.now_ms)
+    site.run(35)
+    assert not logs_only_replication(window, signal, site.now_ms)
