@@ -130,10 +130,10 @@ def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_
     """
     if window.cadence.status_ms:
         return False
-    manifest = window.manifest
+    manifest, lost = window.manifest, window.checks.on_lost_hosts(now_ms)
     for spec in manifest.service:
         view, age_ms = window.life(spec.name), window.status_age_ms(now_ms, spec.name)
-        if view is None or age_ms is None or age_ms > REMEMBERED_MS:
+        if spec.name in lost or view is None or age_ms is None or age_ms > REMEMBERED_MS:
             continue
         is_missing = view.life.is_unconfirmed or age_ms > STATUS_LATE_MS
         if is_missing and any(

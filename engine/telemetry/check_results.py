@@ -205,6 +205,11 @@ class CheckResults:
                 found.setdefault(digest, it)
         self._of_network = found
 
+    def on_lost_hosts(self, now_ms: int) -> set[str]:
+        """Return the services of the hosts that are down or cut off."""
+        current = (it for it in self._of_network.values() if now_ms - it.seen_ms <= REPORT_STALE_MS)
+        return {name for it in current if not it.service for name in it.affected}
+
     def undecided_waits(self, now_ms: int) -> set[str]:
         """Return the services that do not answer a machine or wait for a third party, and have no finding."""
         current = [it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS]

@@ -2,7 +2,6 @@
 
 from msgspec.structs import replace
 
-from engine.checks.network.catalogue import HOST_DOWN
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -193,12 +192,8 @@ def _is_node_silent(spec: ServiceSpec, window: SlidingWindow, now_ms: int) -> bo
     """Check whether a remote service has no recent status or health check, so its state is unknown."""
     if window.knows_status(spec.name, now_ms):
         return False
-    since_ms = now_ms - NODE_SILENT_MS
-    is_down = any(
-        it.check.id == HOST_DOWN.id and spec.name in it.affected
-        for it in window.checks.current(now_ms)
-    )
-    return is_down or window.last_answer_ms(spec.name) < since_ms
+    is_late = window.last_answer_ms(spec.name) < now_ms - NODE_SILENT_MS
+    return is_late or spec.name in window.checks.on_lost_hosts(now_ms)
 
 
 def _health(
