@@ -3,6 +3,8 @@
 import argparse
 import asyncio
 import socket
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 import msgspec
@@ -18,7 +20,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.paths import DataPaths
-from engine.core.types import AuthorId
+from engine.core.types import AuthorId, ServiceName
 from engine.server.external_monitor.notifier import has_channel, read_notify_settings
 from engine.server.nodes.directories import node_data_dir
 from engine.server.nodes.join_protocol import NodeInventory, NodeResponse
@@ -32,6 +34,9 @@ from engine.server.nodes.monitor_node import (
 from engine.server.nodes.names import unique_service_name
 from engine.stream.invitation import read_invitation
 from engine.stream.saved_engines import NAME_RULE, SavedEngine, is_name
+
+if TYPE_CHECKING:
+    from engine.config.discovery.scan import ScanResult
 
 __all__ = ["finish_joining", "join_swarm", "rescan_services", "services_in_file"]
 
@@ -213,11 +218,8 @@ async def _discover_services(
     where = await discovery_scope(args, questions)
     seen = await discover_services(where, lambda looked: _print_lines(*tool_status_lines(looked)))
     file, name = papers.paths.settings, papers.known.person
-    services = tuple(
-        msgspec.structs.replace(it, name=unique_service_name(it.name, name, welcome.taken))
-        for it in seen.services
-    )
-    seen = msgspec.structs.replace(seen, services=services, promise=None)
+    seen = _with_unique_names(seen, name, welcome.taken)
+    services = seen.services
     if not services and not file.exists():
         raise CommandError(
             "no services were found on this machine. Run this command where your services run"
@@ -234,3 +236,17 @@ async def _discover_services(
         offer_monitoring_accounts, services, file, papers.paths, args, is_node=True
     )
     return services_in_file(file, name)
+
+
+def _with_unique_names(
+    seen: "ScanResult", node: str, taken: Mapping[ServiceName, str]
+) -> "ScanResult":
+    """Rename the services whose names another node uses, also in the calls between them."""
+    replace = msgspec.structs.replace
+    names = {it.name: unique_service_name(it.name, node, taken) for it in seen.services}
+    calls = (
+        replace(it, caller=names.get(it.caller, it.caller), callee=names.get(it.callee, it.callee))
+        for it in seen.calls
+    )
+    services = tuple(replace(it, name=names[it.name]) for it in seen.services)
+    return replace(seen, services=services, calls=tuple(calls), promise=None)
