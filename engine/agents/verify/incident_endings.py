@@ -33,6 +33,8 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 RELAPSE_MS = 5_000
 """Time for a fault that is back to show in the log or status of its service, once requests fail."""
+QUIET_LOG_MS = 15_000
+"""Clients log errors after a fix until they have reconnected. Lines this old do not show that it failed."""
 FLICKER_MS = 10_000
 """A recovery that only old evidence hides still counts after an interruption this short."""
 
@@ -112,7 +114,8 @@ class IncidentEndings:
 
         That is earlier log lines and sustained anomalies. Call this at each step after a fix.
         """
-        if self._has_recovered(incident, acted_ms, now_ms, Leftovers(acted_ms, sustained=True)):
+        ignored = Leftovers(max(acted_ms, now_ms - QUIET_LOG_MS), sustained=True)
+        if self._has_recovered(incident, acted_ms, now_ms, ignored):
             self._clean_ms[incident.key] = now_ms
         return self._clean_ms.get(incident.key, 0) > max(acted_ms, now_ms - FLICKER_MS)
 
