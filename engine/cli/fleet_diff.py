@@ -12,6 +12,7 @@ from engine.changes.inventory import MAX_ITEMS, Inventory
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import connected_link
+from engine.cli.node_selection import local_node_links
 from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
 from engine.stream.inventories import from_answer
@@ -45,7 +46,11 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The engine does not respond, or the service has no instances to compare.
     """
-    where = select_engine(args)
+    try:
+        where = select_engine(args)
+    except CommandError as error:
+        hint = "this host is a node; run this command on the engine's host"
+        raise CommandError(hint if local_node_links() else str(error), exit_code=2) from None
     engine = (
         where if isinstance(where, RemoteEngine) else EngineLocator(where.root, apart=where.apart)
     )

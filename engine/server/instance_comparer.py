@@ -41,12 +41,13 @@ class InstanceComparer:
         """By incident and instance, the control and the text."""
 
     def texts(self) -> dict[tuple[str, str], str]:
-        """Return the text for each open incident and instance, unless its control is a cause too."""
+        """Return the text for each open incident and instance, unless its control has failed too."""
         causes = {it.key: causes_of(it) for it in self._machine.open_incidents}
+        failing = {it.key: _failing(it) for it in self._machine.open_incidents}
         return {
             key: text
             for key, (control, text) in self._found.items()
-            if key[0] in causes and control not in causes[key[0]]
+            if key[0] in causes and control not in causes[key[0]] | failing[key[0]]
         }
 
     async def run(self) -> None:
@@ -76,7 +77,11 @@ class InstanceComparer:
             first_ms, last_ms = self._read_ms.get((incident.key, service), (now_ms, 0))
             is_due = now_ms - last_ms >= REFRESH_MS and now_ms - first_ms <= SETTLED_MS
             if is_due and not _is_being_fixed(incident):
-                others = (it for it in siblings_of(fleet, service) if it not in causes)
+                others = (
+                    it
+                    for it in siblings_of(fleet, service)
+                    if it not in causes | _failing(incident)
+                )
                 healthy = (it for it in others if it in rows and rows[it].health is Health.OK)
                 if control := next(healthy, None):
                     yield service, control
@@ -101,6 +106,11 @@ class InstanceComparer:
             return from_answer(await self._ask(InventoryQuery(service)))
         except QueryFailed as error:
             return str(error).rstrip(".")
+
+
+def _failing(incident: IncidentLifecycleState) -> set[str]:
+    """Return the services in which any agent has seen a symptom, even if their health checks pass."""
+    return {it.signal.service for found in incident.witnesses.values() for it in found}
 
 
 def _is_being_fixed(incident: IncidentLifecycleState) -> bool:

@@ -53,5 +53,10 @@ def orphaned_replicas(
             host = finding.object.name.rpartition(":")[0].partition(".")[0]
             is_lost = any(it in services for it in primaries) if primaries else host in nodes
             if is_lost and finding.service not in services:
-                shown.append(reported_finding(finding, report.node))
+                shown.append(reported_finding(finding, report.node or _host_name(report)))
     return shown[:MAX_REPLICAS]
+
+
+def _host_name(report: CheckReport) -> str:
+    """Return the name of the engine's machine, because the command must not be run on the old primary."""
+    return "".join(it.name for it in report.system_map.hosts[:1]) if report.system_map else ""

@@ -1,11 +1,11 @@
 """Combines the maps of several machines. No I/O."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec.structs import replace
 
 from engine.topology.builder import MAX_SITES
-from engine.topology.model import SystemMap
+from engine.topology.model import Site, SystemMap
 
 
 def on_node(system_map: SystemMap, node: str, services: Collection[str]) -> SystemMap:
@@ -35,11 +35,11 @@ def on_node(system_map: SystemMap, node: str, services: Collection[str]) -> Syst
 
 
 def combined(maps: Iterable[SystemMap]) -> SystemMap:
-    """Return one map of all machines. A site that several machines serve is listed for each."""
+    """Return one map of all machines. A site that several machines serve directly is listed for each."""
     parts = list(maps)
     return SystemMap(
         hosts=tuple(it for part in parts for it in part.hosts),
-        sites=tuple(it for part in parts for it in part.sites),
+        sites=_without_inner([it for part in parts for it in part.sites]),
         services=tuple({it.name: it for part in parts for it in part.services}.values()),
         externals=tuple({it.name: it for part in parts for it in part.externals}.values()),
         connections=tuple(
@@ -48,3 +48,20 @@ def combined(maps: Iterable[SystemMap]) -> SystemMap:
         omissions=tuple(it for part in parts for it in part.omissions),
         upstreams=tuple(it for part in parts for it in part.upstreams),
     )
+
+
+def _without_inner(sites: Sequence[Site]) -> tuple[Site, ...]:
+    """Leave out a site behind another machine's proxy, unless it has a host name that the outer ones lack."""
+    outer: dict[str, list[Site]] = {}
+    for site in sites:
+        for callee in site.callees:
+            outer.setdefault(callee, []).append(site)
+
+    def is_inner(site: Site) -> bool:
+        in_front = (it for it in outer.get(site.proxy, ()) if it.node != site.node)
+        return any(
+            it.proxy not in site.callees and (not site.host_names or it.name == site.name)
+            for it in in_front
+        )
+
+    return tuple(it for it in sites if not is_inner(it))

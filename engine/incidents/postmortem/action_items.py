@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from engine.checks.network.catalogue import HOST_DOWN
+from engine.checks.network.catalogue import HOST_DOWN, PATH_BROKEN
+from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
@@ -20,6 +21,7 @@ from engine.telemetry.known_causes import CAUSES
 
 REPLACE = f"{COMMAND} admin replace-agent"
 """The command that gives a Byzantine agent a new key."""
+_BLOCKED = (PATH_BROKEN.id, BLOCKED_CONNECTION.id)
 SLOW_TO_NOTICE_MS = 60_000
 """If detection took at least this long, an action item suggests better alerting."""
 _FOLLOW_UP_BY_EFFECT = {
@@ -209,6 +211,8 @@ def _follow_up(
     """Return the template of the follow-up on a fault. A service that was stopped has not crashed."""
     if confirmed and confirmed.finding and confirmed.finding.check == HOST_DOWN.id:
         return "Find out why the host of {} went down."
+    if confirmed and confirmed.finding and confirmed.finding.check in _BLOCKED:
+        return "Find out what changed in the firewall or the network, and why."
     diagnosis = incident.last_conclusive_diagnosis
     evidence = diagnosis.hypotheses[0].evidence if diagnosis is not None else ()
     if kind is FaultKind.CRASH and any(

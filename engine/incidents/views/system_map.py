@@ -53,6 +53,8 @@ class MapView:
         """By node. A map outlasts a restart of the actuator, whose first reports have none."""
         self._inputs: object = None
         self._map = MapRow()
+        self._outer: set[tuple[str, str]] = set()
+        """The node and name of each site that is not behind another machine's site."""
         self._sites: dict[str, SiteRow] = {}
         self._externals: dict[str, ExternalRow] = {}
 
@@ -106,13 +108,15 @@ class MapView:
         }
         if (manifest, self._maps) != self._inputs:
             self._inputs = manifest, self._maps
-            self._map = _map_row(combined([_declared_map(manifest), *self._maps.values()]))
+            whole = combined([_declared_map(manifest), *self._maps.values()])
+            self._map, self._outer = _map_row(whole), {(it.node, it.name) for it in whole.sites}
 
     def _update_health(
         self, current: Mapping[str, CheckReport], incidents: Mapping[str, str]
     ) -> None:
         maps = [(it, current.get(node)) for node, it in self._maps.items()]
-        sites = _worst_by_name(row for it in maps for row in _site_rows(*it, incidents))
+        rows = (row for it in maps for row in _site_rows(*it, incidents))
+        sites = _worst_by_name(it for it in rows if (it.node, it.name) in self._outer)
         externals = _worst_by_name(row for it in maps for row in _external_rows(*it))
         if (sites, externals) != (self._sites, self._externals):
             self._sites, self._externals = sites, externals

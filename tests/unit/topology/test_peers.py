@@ -12,7 +12,8 @@ from engine.config.node_calls import missing_node_calls
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.topology.announcements import announcement_of
 from engine.topology.builder import MapMemory, build_map
-from engine.topology.model import Connection, Host, Listener, Provenance, Service
+from engine.topology.model import Connection, Host, Listener, Provenance, Service, Site, SystemMap
+from engine.topology.nodes import combined
 from engine.topology.peers import Announcement, Endpoint, Peers, within_limits
 from engine.topology.proxy.model import Address, ProxyConfig
 from engine.topology.readings import ServiceReading
@@ -121,3 +122,9 @@ def test_the_fleet_learns_each_call_once_and_no_loop_through_its_proxy():
         ("haproxy", "shop")
     ]
     assert not missing_node_calls(replace(fleet, call=(CallSpec("haproxy", "shop"),)), hosts)
+
+
+def test_a_site_behind_the_proxy_of_another_machine_is_shown_as_its_backend():
+    inner = (Site("shop:80", "shop", node="app1"), Site("b.test", "shop", ("b.test",), node="app1"))
+    whole = combined([build(balancer()).system_map, SystemMap(sites=inner)])
+    assert [it.name for it in whole.sites] == ["a.test", "b.test"]
