@@ -42,12 +42,11 @@ class InstanceComparer:
 
     def texts(self) -> dict[tuple[str, str], str]:
         """Return the text for each open incident and instance, unless its control has failed too."""
-        causes = {it.key: causes_of(it) for it in self._machine.open_incidents}
-        failing = {it.key: _failing(it) for it in self._machine.open_incidents}
+        failing = {str(it.key): _failing(it) | causes_of(it) for it in self._machine.open_incidents}
         return {
             key: text
             for key, (control, text) in self._found.items()
-            if key[0] in causes and control not in causes[key[0]] | failing[key[0]]
+            if key[0] in failing and control not in failing[key[0]]
         }
 
     async def run(self) -> None:

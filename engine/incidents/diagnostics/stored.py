@@ -24,6 +24,7 @@ from engine.stream.queries import (
     DiagnosticQuery,
     Diagnostics,
     HopQuery,
+    InventoryQuery,
     KubernetesQuery,
     LogPatternsQuery,
     MetricsQuery,
@@ -82,6 +83,8 @@ def recorded_diagnostics(ledger: Path, query: DiagnosticQuery, shown: ScreenStat
             )
         case WalkQuery() | HopQuery():
             raise QueryFailed("a walk tests the live system, so it cannot run on stored data")
+        case InventoryQuery():
+            raise QueryFailed("instances can be compared only while the engine runs")
         case SessionsQuery():
             raise QueryFailed(
                 "sessions can be read only while the engine runs. Use the stored findings of checks"
