@@ -195,8 +195,9 @@ def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> s
     if view.erring_ms and view.is_in_grace(now_ms):
         return _FAILS_AFTER_START
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
-    is_nobodys = state is ProcessLifecycleState.RESTARTED and view.life.by is Who.UNKNOWN
-    return _BLOCK_REASONS.get(ProcessLifecycleState.STARTING if is_nobodys else state, "")
+    if state is ProcessLifecycleState.RESTARTED and view.life.by is not Who.PERSON:
+        state = ProcessLifecycleState.STARTING
+    return _BLOCK_REASONS.get(state, "")
 
 
 def _has_failed_start(

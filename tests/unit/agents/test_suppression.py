@@ -133,9 +133,13 @@ def test_a_manual_restart_opens_no_incident_during_or_after_it() -> None:
         assert site.alarm is None
 
 
-def test_a_new_process_of_unknown_origin_is_only_described_as_starting() -> None:
+def test_only_a_restart_by_a_person_is_described_as_manual() -> None:
     site = Site()
-    for by, words in ((Who.PERSON, "it was restarted manually"), (Who.UNKNOWN, "it is still")):
+    for by, words in (
+        (Who.PERSON, "it was restarted manually"),
+        (Who.UNKNOWN, "it is still"),
+        (Who.DEPLOYMENT, "it is still"),
+    ):
         life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, site.now_ms, by)
         site.pass_s(1, life, answer=HealthCheckResult.REFUSED)
         assert restart_block_reason(site.window, STORE, site.now_ms).startswith(words)
