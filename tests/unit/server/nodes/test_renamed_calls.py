@@ -14,7 +14,7 @@ def test_the_calls_follow_a_renamed_service():
     services = tuple(
         DiscoveredService(name=it, place="systemd", resource={}) for it in ("pool", "pg")
     )
-    seen = ScanResult(services, (DiscoveredCall("pool", "pg", CallEvidence.SOCKETS),), Metrics())
+    seen = ScanResult(services, (DiscoveredCall("pool", "pg", CallEvidence.SOCKETS),), Metrics(""))
     renamed = _with_unique_names(seen, "db", {"pg": "db2"})
     assert [it.name for it in renamed.services] == ["pool", "pg-db"]
     assert [(it.caller, it.callee) for it in renamed.calls] == [("pool", "pg-db")]
