@@ -62,7 +62,7 @@ def inspect_with(monkeypatch, walks):
 def test_a_walk_that_hangs_or_raises_does_not_lose_the_report(monkeypatch, hangs):
     first, release = Walk("a.test", Availability.DOWN, "a.test is down"), threading.Event()
 
-    def walks(*_):
+    def walks(*_, **__):
         yield first
         release.wait(10 * hangs)
         raise OSError("stale file handle")
@@ -77,7 +77,7 @@ def test_a_walk_that_hangs_or_raises_does_not_lose_the_report(monkeypatch, hangs
 
 def test_an_unknown_target_is_still_an_error(monkeypatch):
     with pytest.raises(Malformed):
-        inspect_with(monkeypatch, lambda _, *rest: run_walks("b.test", *rest))
+        inspect_with(monkeypatch, lambda _, *rest, **more: run_walks("b.test", *rest, **more))
 
 
 @pytest.mark.parametrize("exit_status", [CLEAN_EXIT, NOT_RUN_YET])

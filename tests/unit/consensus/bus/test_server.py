@@ -29,6 +29,7 @@ def test_each_user_may_publish_only_under_its_own_name() -> None:
         "frozen.actuator",
         "snapshot.actuator",
         "changes.actuator",
+        "peers.actuator",
     )
     assert rights["probe"].publish == ("submit.probe",)
     assert rights["engine"].publish == (
