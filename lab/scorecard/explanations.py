@@ -57,6 +57,10 @@ def _contains(text: str, pattern: str) -> bool:
 
 
 def _service_patterns(services: Iterable[str]) -> list[str]:
-    """Convert glob patterns of service names to regular expressions that match whole names."""
-    names = (re.escape(it).replace(r"\*", r"[\w@-]*") for it in services)
+    """Convert glob patterns of service names to regular expressions that match whole names.
+
+    People read the instance ``shop-app2`` as "shop on app2".
+    """
+    escaped = (re.escape(it).replace(r"\-", "(?:-| on )") for it in services)
+    names = (it.replace(r"\*", r"[\w@-]*") for it in escaped)
     return [rf"(?<![\w-]){it}(?![\w-])" for it in names]
