@@ -81,6 +81,7 @@ class VirtualEngine:
         self._changes.see(received)
         if isinstance(received, ChecksObservation):
             self._findings.see(received.report)
+            self._findings.add(self._window.checks.network.findings)
         if isinstance(received, ChangesObservation):
             for key in self._undelivered.keys() & self._window.changes.by_id.keys():
                 self._changes.add(self._undelivered.pop(key))
