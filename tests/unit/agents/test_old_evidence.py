@@ -38,3 +38,15 @@ def test_a_line_that_the_old_process_logged_does_not_fail_a_restart(
     else:
         site.run(36 if remains else 66, step_s=2)
     assert first_effect(site) is effect
+
+
+def test_errors_that_clients_log_until_they_have_reconnected_do_not_fail_a_restart() -> None:
+    site = Site()
+    site.processes[WEB] = replace(site.processes[WEB], alive=False)
+    site.fail_users()
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+    execute_restart(site, WEB)
+    site.heal()
+    log(site, WORKER_TIMEOUT, 8)
+    site.run(80, step_s=2)
+    assert first_effect(site) is FixEffect.HELPED

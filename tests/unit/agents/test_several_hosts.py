@@ -1,5 +1,6 @@
 """Five agents diagnose dead hosts and broken paths from the reports of several machines."""
 
+import pytest
 from msgspec.structs import replace
 
 from engine.checks.model import CheckReport, CollectorStatus
@@ -12,6 +13,7 @@ from engine.consensus.state_machine.cause_status import CauseStatus, incident_ca
 from engine.core.types import PlanProposed
 from engine.notify.engine_status import UnreachableNode
 from engine.server.nodes.absences import unexplained
+from engine.symptoms.suppression import awaits_status
 from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import ChecksObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, Site
@@ -84,3 +86,12 @@ def test_a_host_that_users_do_not_miss_opens_an_incident_only_after_a_minute():
     assert not site.council.open_incidents
     site.pass_time(40)
     assert site.only_cause() == ("host.down", "db")
+
+
+@pytest.mark.parametrize("is_db_on", [True, False])
+def test_the_missing_status_of_a_dead_host_delays_no_incident(is_db_on):
+    site = Hosts()
+    site.has_status, site.is_db_on = False, is_db_on
+    site.cut_ms = 0 if is_db_on else site.now_ms
+    site.pass_time(10)
+    assert awaits_status(site.windows[0], [DB], site.now_ms) is is_db_on
