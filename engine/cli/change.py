@@ -3,6 +3,7 @@
 import argparse
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import closing, suppress
 from datetime import datetime
 from itertools import islice
 from pathlib import Path
@@ -14,7 +15,8 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, run_remotely
 from engine.cli.incident import STDOUT, default_data_dir, terminal_width
 from engine.cli.report import since_ms
-from engine.cli.service_argument import entry_for, service_argument
+from engine.cli.service_argument import selected_entry, service_argument
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
@@ -34,6 +36,7 @@ from engine.summary.change_text import (
     verdict_label,
 )
 from engine.summary.formatting import capitalize_first
+from engine.summary.names import labelled_change
 
 __all__ = ["add_list_arguments", "add_show_arguments", "as_json", "run"]
 
@@ -134,7 +137,7 @@ def run(args: argparse.Namespace) -> int:
         change = find_change(matches, args.change)
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
-    print(as_json(change) if args.json else "\n".join(_details(change)))
+    print(as_json(change) if args.json else "\n".join(_details(*_labelled(paths, [change]))))
     return 0
 
 
@@ -159,7 +162,7 @@ def _list(paths: DataPaths, args: argparse.Namespace) -> None:
         return
     coverage = read_coverage(paths.change_log)
     if found:
-        print("\n".join(_table(found, terminal_width(PIPED_WIDTH))))
+        print("\n".join(_table(_labelled(paths, found), terminal_width(PIPED_WIDTH))))
     elif coverage.since_ms:
         print(f"No change matches. Changes are recorded since {_time(coverage.since_ms)}.")
     else:
@@ -174,25 +177,39 @@ def _list(paths: DataPaths, args: argparse.Namespace) -> None:
 
 def _known_service(paths: DataPaths, name: str) -> str:
     """Return the entry for ``name``. A misspelled name must not look like one without changes."""
-    from engine.incidents.postmortem.history import IncidentHistory
-
     if next(logged_changes(paths.engine_ledger, name, page=1), None) is not None:
+        with suppress(Malformed):
+            if (fleet := _read_fleet(paths)).spec(name) is not None:
+                return selected_entry(fleet, name)
         return name
-    history = IncidentHistory(paths.engine_ledger)
-    try:
-        known, name = [it.name for it in history.fleet.service], entry_for(history.fleet, name)
-    finally:
-        history.close()
-    if name not in known:
+    fleet = _read_fleet(paths)
+    name = selected_entry(fleet, name)
+    if fleet.spec(name) is None:
         message = f"unknown service {name!r}. To list the services, run: {COMMAND} fleet show"
         raise CommandError(message, exit_code=2)
     return name
 
 
+def _read_fleet(paths: DataPaths) -> Manifest:
+    from engine.incidents.postmortem.history import IncidentHistory
+
+    with closing(IncidentHistory(paths.engine_ledger)) as history:
+        return history.fleet
+
+
+def _labelled(paths: DataPaths, changes: list[ShownChange]) -> list[ShownChange]:
+    """Return ``changes`` with the labels of instances. The change log stays readable without the ledger."""
+    try:
+        fleet = _read_fleet(paths)
+    except Malformed:
+        return changes
+    return [labelled_change(fleet, it) for it in changes]
+
+
 def _table(changes: Sequence[ShownChange], width: int) -> Iterator[str]:
     rows: list[tuple[str, ...]] = [_COLUMNS]
     for it in map(as_one_change, shared_edits(changes)):
-        cells = (it.short_id, _time(it.at_ms), it.service, it.kind, verdict_label(it))
+        cells = (it.short_id, _time(it.at_ms), it.label, it.kind, verdict_label(it))
         rows.append(tuple(map(plain, (*cells, it.author or "-", it.summary))))
     sizes = [max(map(len, column)) for column in zip(*rows, strict=True)][:-1]
     room = width - sum(sizes) - 2 * len(sizes)

@@ -10,11 +10,12 @@ from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.service_argument import service_argument
-from engine.cli.submit import resolve_service, submit_and_wait
+from engine.cli.submit import fetch_config_status, resolve_service, submit_and_wait
 from engine.consensus.cluster.operator_requests import DescribeChangeRequest
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeDeclared, ChangeKind, CommandId, ServiceName
 from engine.stream.changes import ShownChange
+from engine.summary.names import labelled_change
 from engine.telemetry.redaction import redact
 
 __all__ = ["add_arguments", "run"]
@@ -73,6 +74,7 @@ def run(args: argparse.Namespace) -> int:
 
 async def _record(client: OperatorClient, args: argparse.Namespace) -> None:
     args.service = await resolve_service(client, args.service)
+    fleet = (await fetch_config_status(client)).fleet
     at_ms = (await ChangeClient(client, Progress()).status(args.service)).now_ms
     signed: list[ChangeDeclared] = []
 
@@ -97,7 +99,6 @@ async def _record(client: OperatorClient, args: argparse.Namespace) -> None:
     if args.json:
         print(msgspec.json.format(reply))
     else:
-        print(
-            f"Recorded change {change.short_id} of {change.service}. To wait for its verdict, run:"
-        )
-        print(f"{COMMAND} change verify {change.service} --change {change.short_id}")
+        change = labelled_change(fleet, change)
+        print(f"Recorded change {change.short_id} of {change.label}. To wait for its verdict, run:")
+        print(f"{COMMAND} change verify {change.command_name} --change {change.short_id}")

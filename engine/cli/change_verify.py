@@ -15,8 +15,10 @@ from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.report import since_ms
-from engine.cli.service_argument import service_argument
-from engine.cli.submit import resolve_service
+from engine.cli.service_argument import selected_entry, service_argument
+from engine.cli.submit import fetch_config_status, own_node
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import label_of
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeVerdict
 from engine.incidents.change_status import ChangeStatus
@@ -26,6 +28,7 @@ from engine.incidents.views.undo_progress import UndoProgress, UndoStage
 from engine.stream.changes import PENDING
 from engine.summary.change_text import change_statement, undo_advice
 from engine.summary.formatting import capitalize_first, format_time_span
+from engine.summary.names import command_name
 
 __all__ = ["add_arguments", "run"]
 
@@ -95,9 +98,10 @@ def run(args: argparse.Namespace) -> int:
     async def verify_and_report() -> None:
         progress = Progress()
         operator = OperatorClient(where)
-        args.service = await resolve_service(operator, args.service)
+        standing = await fetch_config_status(operator)
+        args.service = selected_entry(standing.fleet, args.service, own_node(operator, standing))
         client = ChangeClient(operator, progress)
-        verdicts.append(await _verify_and_report(client, progress, args))
+        verdicts.append(await _verify_and_report(client, progress, standing.fleet, args))
 
     try:
         run_engine_request(verify_and_report)
@@ -108,9 +112,9 @@ def run(args: argparse.Namespace) -> int:
 
 
 async def _verify_and_report(
-    client: ChangeClient, progress: Progress, args: argparse.Namespace
+    client: ChangeClient, progress: Progress, fleet: Manifest, args: argparse.Namespace
 ) -> str:
-    found = await _wait_for_verdict(client, progress, args)
+    found = await _wait_for_verdict(client, progress, fleet, args)
     is_unhealthy = found.verdict == ChangeVerdict.UNHEALTHY
     if not args.json:
         print("\n".join(map(plain, _report(found, advises_undo=not args.rollback))), flush=True)
@@ -129,7 +133,7 @@ async def _verify_and_report(
 
 
 async def _wait_for_verdict(
-    client: ChangeClient, progress: Progress, args: argparse.Namespace
+    client: ChangeClient, progress: Progress, fleet: Manifest, args: argparse.Namespace
 ) -> Verification:
     deadline_s, change = time.monotonic() + args.timeout, args.change or ""
     status = await client.status(args.service, change)
@@ -142,20 +146,21 @@ async def _wait_for_verdict(
         else:
             found, is_final = watch.step(status.changes, status.now_ms)
         if found.verdict == NO_CHANGE and is_final:
-            return msgspec.structs.replace(found, message=_why_no_change(args.service, status))
+            message = _why_no_change(fleet, args.service, status)
+            return msgspec.structs.replace(found, message=message)
         if is_final:
             return found
         if found.verdict == PENDING and time.monotonic() >= deadline_s:
             message = f"No verdict within {format_time_span(1_000 * args.timeout)}."
             return msgspec.structs.replace(found, message=message)
-        progress.show(_activity(found))
+        progress.show(_activity(fleet, found))
         await asyncio.sleep(POLL_INTERVAL_S)
         status = await client.status(args.service, change)
 
 
-def _activity(found: Verification) -> str:
+def _activity(fleet: Manifest, found: Verification) -> str:
     if not found.changes:
-        return f"Waiting for a change of {found.service} to be seen."
+        return f"Waiting for a change of {label_of(fleet, found.service)} to be seen."
     first, more = found.changes[0], len(found.changes) - 1
     named = (
         f"change {first.short_id}{f' and {more} more' if more else ''} ({change_statement(first)})"
@@ -165,11 +170,12 @@ def _activity(found: Verification) -> str:
     return f"Checking that {named} is the newest."
 
 
-def _why_no_change(service: str, status: ChangeStatus) -> str:
+def _why_no_change(fleet: Manifest, entry: str, status: ChangeStatus) -> str:
+    service = label_of(fleet, entry)
     if not status.is_observed:
         return (
             f"Changes of {service} cannot be seen. Record the deployment with: {COMMAND} change "
-            f"record {service} NAME --kind release"
+            f"record {command_name(fleet, entry)} NAME --kind release"
         )
     newest = next((it for it in status.changes if not it.is_undo), None)
     if newest is None:

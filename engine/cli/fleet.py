@@ -351,7 +351,8 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
     yield f"{fleet.name}: {len(fleet.service)} services"
     width = max(len(label_of(fleet, spec.name)) for spec in fleet.service)
     has_nodes = any(spec.place for spec in fleet.service)
-    for spec in fleet.service:
+    by_label = sorted(fleet.service, key=lambda it: label_of(fleet, it.name))
+    for spec in by_label if has_nodes else fleet.service:
         may = ", ".join(f"{repair} {mode}" for repair, mode in spec.may.items())
         may = may.replace("* ", "") or "policy default"
         also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""

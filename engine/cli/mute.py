@@ -13,17 +13,17 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import TIMEOUT_S, parse_duration_argument
-from engine.cli.service_argument import service_argument
+from engine.cli.service_argument import print_selection, service_argument
 from engine.cli.submit import fetch_config_status, submit_and_wait
 from engine.consensus.cluster.catalogues import decode_catalogue
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.types import MAX_TEXT, MuteEnded, MuteOrigin, MuteStarted
+from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteOrigin, MuteStarted
 from engine.core.types.mutes import MAX_MUTE_MS
 from engine.stream.local_instances import EngineLocator
 from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
 from engine.stream.remote import RemoteEngine
-from engine.stream.service_names import row_named
+from engine.stream.service_names import row_named, service_label
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 from engine.telemetry.log_redaction import printable
 
@@ -118,7 +118,24 @@ def _entry(typed: str, state: ScreenState) -> str:
     """Return the target that ``SERVICE-NODE`` or ``SERVICE@NODE`` stands for, and any other unchanged."""
     name = typed.removeprefix("service:")
     row = row_named(state.services, name)
+    if row is None and "@" in name:
+        row = row_named(state.services, service_argument(name))
     return typed if row is None or row.name == name else f"service:{row.name}"
+
+
+def _select(typed: str, state: ScreenState, rows: Mapping[str, Row], what: str) -> Row:
+    """Return the result of ``find_target``, and print a note if a plain name selects one of several instances."""
+    row = find_target(_entry(typed, state), rows, what)
+    own = state.services.get(row.name) if row.kind == MuteKind.SERVICE else None
+    if own is not None and own.service == service_argument(typed.removeprefix("service:")):
+        others = (it for it in state.services.values() if it.service == own.service and it != own)
+        print_selection(own.service, own.label, (f"{it.service}-{it.node}" for it in others))
+    return row
+
+
+def _labelled(row: MuteRow, state: ScreenState) -> MuteRow:
+    name = service_label(state, row.name) if row.kind == MuteKind.SERVICE else row.name
+    return msgspec.structs.replace(row, name=name)
 
 
 async def _state(
@@ -135,14 +152,15 @@ async def _state(
 
 
 async def _list(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    _print(list((await _state(where)).mutes.values()), as_json=args.json)
+    state = await _state(where)
+    _print(list(state.mutes.values()), state, as_json=args.json)
 
 
-def _print(rows: list[MuteRow], *, as_json: bool) -> None:
+def _print(rows: list[MuteRow], state: ScreenState, *, as_json: bool) -> None:
     if as_json:
         print(json.dumps({"mutes": [msgspec.structs.asdict(it) for it in rows]}, indent=2))
         return
-    lines = (f"{it.statement}\n  {describe_mute(it)}" for it in rows)
+    lines = (f"{_labelled(it, state).statement}\n  {describe_mute(it)}" for it in rows)
     print(printable("\n".join(lines)) or "Nothing is muted, and there are no known problems.")
 
 
@@ -152,9 +170,7 @@ async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> No
     if not catalogue or not decode_catalogue(catalogue).allows(MuteStarted):
         raise CommandError(f"mutes need ledger format 5.1. Run: {COMMAND} admin upgrade")
     state = await _state(where)
-    row = find_target(
-        _entry(args.target, state), state.mute_targets, "a site, a service or a warning id"
-    )
+    row = _select(args.target, state, state.mute_targets, "a site, a service or a warning id")
     if row.needs_duration and not args.duration_s:
         raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)
     until_ms = args.duration_s and client.now_ms + 1_000 * args.duration_s
@@ -174,7 +190,7 @@ async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> No
     )
     state = await _state(where, lambda it: row.target in it.mutes)
     mute = msgspec.structs.replace(mute, incidents=state.mutes.get(row.target, mute).incidents)
-    _print([mute], as_json=args.json)
+    _print([mute], state, as_json=args.json)
     if args.json:
         return
     print(IF_MUTED)
@@ -189,8 +205,8 @@ async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> No
 
 async def _unmute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     state = await _state(where)
-    row = find_target(_entry(args.target, state), state.mutes, "muted")
+    row = _select(args.target, state, state.mutes, "muted")
     if row.origin == NEVER_WORKED:
         raise CommandError("this site has never worked. It can page once a probe has succeeded")
     await submit_and_wait(OperatorClient(where), lambda it: MuteEnded(it, row.target), TIMEOUT_S)
-    print(printable(f"Unmuted {row.kind} {row.name}. {IF_UNMUTED}"))
+    print(printable(f"Unmuted {row.kind} {_labelled(row, state).name}. {IF_UNMUTED}"))

@@ -11,8 +11,9 @@ from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.service_argument import entry_for, service_argument
+from engine.cli.service_argument import selected_entry, service_argument
 from engine.cli.submit import fetch_config_status, own_node, resolve_service, submit_and_wait
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine.maintenance_windows import MAX_NODE_WINDOW_MS
 from engine.core.codec import Malformed
 from engine.core.durations import parse_duration_s
@@ -126,7 +127,8 @@ async def _pause(asking: OperatorClient, services: list[str], for_s: int, why: s
 
         await submit_and_wait(asking, order, TIMEOUT_S)
     standing = await fetch_config_status(asking)
-    for service, until_ms in sorted(standing.paused.items()):
+    windows = ((label_of(standing.fleet, it), ms) for it, ms in standing.paused.items())
+    for service, until_ms in sorted(windows):
         until = datetime.fromtimestamp(until_ms / 1_000).astimezone()
         print(f"{service}: in maintenance until {until:%a %H:%M}; monitored, but not fixed")
     if not standing.paused:
@@ -138,7 +140,7 @@ async def resume(asking: OperatorClient, services: list[str]) -> None:
     standing = await fetch_config_status(asking)
     node = own_node(asking, standing)
     own = {it.name for it in standing.fleet.service if it.place == node}
-    named = [entry_for(standing.fleet, it, node) for it in services] or sorted(
+    named = [selected_entry(standing.fleet, it, node) for it in services] or sorted(
         it for it in standing.paused if it in own or not asking.is_node
     )
     if not named:
@@ -149,4 +151,4 @@ async def resume(asking: OperatorClient, services: list[str]) -> None:
         return MaintenanceEnded(command, tuple(map(ServiceName, named)))
 
     await submit_and_wait(asking, order, TIMEOUT_S)
-    print(f"{', '.join(named)}: maintenance ended")
+    print(f"{', '.join(sorted(label_of(standing.fleet, it) for it in named))}: maintenance ended")

@@ -10,7 +10,7 @@ import msgspec
 from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, OperatorClient
-from engine.cli.service_argument import entry_for
+from engine.cli.service_argument import selected_entry
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
 from engine.consensus.cluster.next_epoch import RETRY_HINT
@@ -36,6 +36,7 @@ from engine.core.types import (
 )
 from engine.server.nodes.directories import local_node_dirs
 from engine.stream.saved_engines import SavedEngine
+from engine.summary.names import command_name
 
 __all__ = [
     "PROGRESS_INTERVAL_S",
@@ -68,7 +69,7 @@ async def fetch_config_status(asking: OperatorClient, command: str = "") -> Clus
 async def resolve_service(asking: OperatorClient, name: str) -> str:
     """Return the fleet's entry that a SERVICE argument stands for on this machine."""
     standing = await fetch_config_status(asking)
-    return entry_for(standing.fleet, name, own_node(asking, standing))
+    return selected_entry(standing.fleet, name, own_node(asking, standing))
 
 
 def own_node(asking: OperatorClient, standing: ClusterConfigStatus) -> str:
@@ -98,8 +99,8 @@ def _require_node_right(standing: ClusterConfigStatus, node: str, operation: Ope
             raise CommandError(f"not a monitored service: {name}")
         if spec.place != node:
             raise CommandError(
-                f"{name} runs on {spec.place or 'the engine'}, and the key of {node} may do this "
-                f"only for its own services. {advice}"
+                f"{command_name(standing.fleet, name)} runs on {spec.place or 'the engine'}, and the "
+                f"key of {node} may do this only for its own services. {advice}"
             )
 
 

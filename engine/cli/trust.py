@@ -10,7 +10,7 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.fleet import format_fleet
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.service_argument import entry_for, service_argument
+from engine.cli.service_argument import selected_entry, service_argument
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -20,10 +20,12 @@ from engine.cli.submit import (
 )
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR, Manifest
+from engine.consensus.cluster.instances import label_of
 from engine.consensus.cluster.trust import Results, missing_track_record
 from engine.consensus.cluster.trust import describe_track_record as result_in_words
 from engine.core.installation import COMMAND
 from engine.core.types import Policy
+from engine.summary.names import command_name
 
 __all__ = ["add_arguments", "run", "with_service_mode"]
 
@@ -97,7 +99,7 @@ def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) 
         CommandError: There is no such service.
     """
     if fleet.spec(service) is None:
-        known = ", ".join(spec.name for spec in fleet.service)
+        known = ", ".join(command_name(fleet, spec.name) for spec in fleet.service)
         raise CommandError(f"unknown service {service!r}. Known services: {known}", exit_code=2)
     services = tuple(
         msgspec.structs.replace(
@@ -114,10 +116,14 @@ def format_trust(fleet: Manifest, results: Results, policy: str) -> Iterator[str
     """Yield lines with each service's automation mode and the results of past fixes."""
     yield from format_fleet(fleet)
     yield f"policy: {policy}"
-    for key, found in sorted(results.items()):
-        service, _, repair = key.partition(" ")
-        if fleet.spec(service) is not None:
-            yield f"{service}: {repair} {result_in_words(found)}"
+    rows = (
+        (label_of(fleet, service), repair, found)
+        for key, found in results.items()
+        for service, _, repair in (key.partition(" "),)
+        if fleet.spec(service) is not None
+    )
+    for name, repair, found in sorted(rows):
+        yield f"{name}: {repair} {result_in_words(found)}"
 
 
 def require_track_record(fleet: Manifest, results: Results, service: str, repair: str) -> None:
@@ -132,8 +138,8 @@ def require_track_record(fleet: Manifest, results: Results, service: str, repair
     if why:
         only = "" if repair == EVERY_REPAIR else f" --fix {repair}"
         raise CommandError(
-            f"{service}: auto is not allowed yet: {why}. Until then, use: {COMMAND} "
-            f"policy trust {service} ask{only}. To skip this check, add --force"
+            f"{label_of(fleet, service)}: auto is not allowed yet: {why}. Until then, use: {COMMAND} "
+            f"policy trust {command_name(fleet, service)} ask{only}. To skip this check, add --force"
         )
 
 
@@ -144,10 +150,11 @@ async def _trust(
     if service is None:
         print("\n".join(format_trust(before.fleet, before.results, before.policy)))
         return
-    service = entry_for(before.fleet, service, own_node(asking, before))
+    service = selected_entry(before.fleet, service, own_node(asking, before))
+    name = label_of(before.fleet, service)
     wanted = with_service_mode(before.fleet, service, repair, mode)
     if wanted == before.fleet:
-        print(f"{service}: this mode is already set")
+        print(f"{name}: this mode is already set")
         return
     if mode is Policy.AUTO and not anyway:
         require_track_record(before.fleet, before.results, service, repair)
@@ -163,7 +170,7 @@ async def _trust(
             "the settings have earns_trust = false"
         )
     ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
-    print(f"{service}: {what} {mode} (was {was}): {means}", flush=True)
+    print(f"{name}: {what} {mode} (was {was}): {means}", flush=True)
     after = await wait_for_next_epoch(
         asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S
     )

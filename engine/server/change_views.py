@@ -25,7 +25,7 @@ from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
 from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders
 from engine.summary.model import IncidentSummary  # noqa: TC001
-from engine.summary.names import shared_name
+from engine.summary.names import command_name, label, labelled_change
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.redaction import redact
 
@@ -70,7 +70,7 @@ class ChangeViews:
         fleet = self._machine.manifest
         if recent is not self._converted or fleet is not self._fleet:
             self._shown = tuple(
-                replace(it, diff=diff_excerpt(it.diff), shared_name=shared_name(fleet, it.service))
+                labelled_change(fleet, replace(it, diff=diff_excerpt(it.diff)))
                 for it in map(shown_change, recent)
             )
             self._converted, self._fleet = recent, fleet
@@ -120,11 +120,14 @@ class ChangeViews:
             Malformed: There is no such service or change, or the ledger's format has no verdicts.
         """
         self._require_verdicts()
-        undo, obstacle = None, ""
+        fleet, undo, obstacle = self._machine.manifest, None, ""
         if change:
-            one = find_change(changes_with_prefix(self._ledger, change), change)
+            one = labelled_change(
+                fleet, find_change(changes_with_prefix(self._ledger, change), change)
+            )
             if service and service != one.service:
-                raise Malformed(f"change {one.short_id} belongs to {one.service}, not to {service}")
+                other = label(self._machine, service)
+                raise Malformed(f"change {one.short_id} belongs to {one.label}, not to {other}")
             service, changes, undo = one.service, [one], self._undo_progress(one)
             # In an incident, the agents may also undo a change that a newer one has followed.
             if one.can_undo and not one.reverted_ms and not (undo.incident and one.loaded_ms):
@@ -135,7 +138,7 @@ class ChangeViews:
             changes = most_relevant(list(islice(newest, MAX_SEARCHED_CHANGES)), MAX_STATUS_CHANGES)
         return ChangeStatus(
             now_ms=now_ms,
-            changes=tuple(replace(it, diff="") for it in changes),
+            changes=tuple(labelled_change(fleet, replace(it, diff="")) for it in changes),
             is_observed=self._reports().is_current(service, now_ms),
             undo=undo,
             undo_obstacle=obstacle,
@@ -181,7 +184,8 @@ class ChangeViews:
 
     def _require_service(self, name: str) -> None:
         if not self.has_service(name):
-            known = [it.name for it in self._machine.manifest.service][:MAX_NAMED_SERVICES]
+            fleet = self._machine.manifest
+            known = [command_name(fleet, it.name) for it in fleet.service[:MAX_NAMED_SERVICES]]
             raise Malformed(f"unknown service {name[:80]!r}. The services are: {', '.join(known)}")
 
     def _require_verdicts(self) -> None:

@@ -37,6 +37,7 @@ from engine.stream.queries import (
     WalkQuery,
 )
 from engine.stream.state import ScreenState
+from engine.summary.names import labelled_walk
 from engine.symptoms.probe_evidence import incident_probe_targets
 from engine.telemetry.log_redaction import printable
 from engine.topology.health import Availability
@@ -195,10 +196,14 @@ class FleetQueries:
         node = spec.place or ENGINE_NODE
         try:
             found = await self._ask(spec.place, replace(query, address="", service=spec.name))
-            return [on_node(it, node) for it in _decoded(found.walks)[:1]]
+            return [
+                on_node(labelled_walk(fleet, it, spec.place), node)
+                for it in _decoded(found.walks)[:1]
+            ]
         except QueryFailed as error:
             step = Step(f"{spec.name} was not tested", StepResult.UNKNOWN, str(error), node)
-            return [Walk(spec.name, Availability.UNKNOWN, step.name, (step,), is_site=False)]
+            walk = Walk(spec.name, Availability.UNKNOWN, step.name, (step,), is_site=False)
+            return [labelled_walk(fleet, walk, spec.place)]
 
     def _service_at(self, text: str) -> ServiceSpec | None:
         """Return the service that listens on ``IP:PORT``, according to its own machine's map."""

@@ -38,6 +38,7 @@ from engine.summary.builder import SummaryContext, build_summary, suspects_of
 from engine.summary.exits import with_observed_exits
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
+from engine.summary.names import labelled_finding
 from engine.telemetry.sliding_window import SlidingWindow
 
 REFRESH_MS = 5_000
@@ -157,7 +158,9 @@ class ScreenData:
         if row is None:
             return None
         status = self._window.status(name) if self._window.knows_status(name, now_ms) else None
-        return service_details(row, status, self._reports.values(), now_ms)
+        found = service_details(row, status, self._reports.values(), now_ms)
+        findings = (labelled_finding(self._machine.manifest, it) for it in found.findings)
+        return replace(found, findings=tuple(findings))
 
     def is_log_configured(self, service: str) -> bool:
         """Check whether a log of ``service`` is followed. The demo reads all logs."""

@@ -47,9 +47,8 @@ async def continue_walk(walk: Walk, node: str, walk_hop: HopWalker) -> Walk:
         return walk
     if joined.cause is not None and not (walk.is_site or is_failing):
         state = Availability.DOWN if joined.cause.is_confirmed else walk.state
-        return replace(
-            joined, state=state, summary=f"{walk.target} is running, but a test has failed"
-        )
+        name = walk.summary.rpartition(" is running")[0] or walk.target
+        return replace(joined, state=state, summary=f"{name} is running, but a test has failed")
     return joined
 
 

@@ -10,6 +10,7 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.stream.findings import ShownFinding
 from engine.summary.findings import reported_finding
+from engine.summary.names import labelled_finding
 
 MAX_REPLICAS = 3
 
@@ -34,7 +35,9 @@ def failover_findings(
         for it in machine.manifest.service
         if it.name == cause.service and it.kind == "postgres"
     }
-    return orphaned_replicas(blamed, hosts, reports)
+    return [
+        labelled_finding(machine.manifest, it) for it in orphaned_replicas(blamed, hosts, reports)
+    ]
 
 
 def orphaned_replicas(

@@ -17,6 +17,7 @@ from engine.consensus.cluster.instances import (
     service_name,
 )
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.installation import COMMAND
 from engine.core.types import (
     Anomaly,
     Hypothesis,
@@ -31,8 +32,9 @@ from engine.core.types import (
     SignalId,
     TruncatedBlastRadius,
 )
-from engine.stream.changes import WhatChanged
+from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import ShownFinding
+from engine.walk.model import Walk
 
 _About = TypeVar("_About", bound=Repair | Hypothesis)
 
@@ -106,10 +108,17 @@ def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> O
             return operation
 
 
+def labelled_change(fleet: Manifest, change: ShownChange) -> ShownChange:
+    """Return ``change`` with what its ``label`` needs. A change that a person recorded has no node."""
+    spec, shared = fleet.spec(change.service), shared_name(fleet, change.service)
+    node = change.node or (spec.place if spec and shared else "")
+    return replace(change, shared_name=shared, node=node)
+
+
 def labelled_changes(fleet: Manifest, found: WhatChanged) -> WhatChanged:
     """Return ``found`` with the shared name in each change of an instance."""
     blamed, others = (
-        tuple(replace(it, shared_name=shared_name(fleet, it.service)) for it in changes)
+        tuple(labelled_change(fleet, it) for it in changes)
         for changes in (found.blamed, found.others)
     )
     return replace(found, blamed=blamed, others=others)
@@ -131,15 +140,45 @@ def labelled_finding(fleet: Manifest, finding: ShownFinding) -> ShownFinding:
 
     A node writes the summary without knowing the other nodes. That place is the start of the summary
     or follows a preposition, and precedes any quotation, so a path, a user or a database keeps its name.
+    Elsewhere, the instances on the finding's node have their shared names.
     """
-    name = label_of(fleet, finding.service)
-    if name == finding.service or name in finding.summary:
-        return finding
+    summary = _with_label(fleet, finding.service, finding.summary)
+    return replace(
+        finding,
+        summary=_with_shared_names(fleet, finding.node, summary),
+        details=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.details),
+        chain=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.chain),
+    )
+
+
+def labelled_walk(fleet: Manifest, walk: Walk, node: str) -> Walk:
+    """Return a walk that ran on ``node`` with shared names in its steps and its cause, which show the node."""
+    steps = tuple(replace(it, name=_with_shared_names(fleet, node, it.name)) for it in walk.steps)
+    cause = walk.cause and replace(
+        walk.cause, summary=_with_shared_names(fleet, node, walk.cause.summary)
+    )
+    summary = _with_label(fleet, walk.target, walk.summary)
+    return replace(walk, summary=summary, steps=steps, cause=cause)
+
+
+def _with_label(fleet: Manifest, entry: str, text: str) -> str:
+    spec, name = fleet.spec(entry), label_of(fleet, entry)
+    if spec is None or name == entry or name in text:
+        return text
     place = re.match(
         r"((?:[^“\"'`]*?[ (](?:of|to|from|for|by|in|service) )??)"
-        rf"{re.escape(finding.service)}(?=[,:;.)]?(?: |$))(?! on )",
-        finding.summary,
+        rf"{re.escape(entry)}(?=[,:;.)]?(?: |$))(?! on )",
+        text,
     )
     if place is None:
-        return finding
-    return replace(finding, summary=f"{place[1]}{name}{finding.summary[place.end() :]}")
+        return text.replace(f" {entry} on {spec.place} ", f" {name} ", 1)
+    return f"{place[1]}{name}{text[place.end() :]}"
+
+
+def _with_shared_names(fleet: Manifest, node: str, text: str) -> str:
+    """Return ``text`` with ``shop`` for the entry ``shop-NODE``, except in quotations, paths and commands."""
+    if not node or f"-{node}" not in text or COMMAND in text:
+        return text
+    word = rf"“.*”|(?<![\w./@-])[\w-]+-{re.escape(node)}(?![\w/@-]|\.\w)"
+    own = {str(it.name) for it in fleet.service if it.place == node}
+    return re.sub(word, lambda it: service_name(fleet, it[0]) if it[0] in own else it[0], text)

@@ -62,12 +62,14 @@ def test_a_node_works_with_its_own_key_and_answers_the_engine(hosts: list[Host])
     join(engine, third)
 
     assert "ledger-m3" in second.does("status", codes=(0, 1, 2, 3))
-    assert "ledger-m2: in maintenance" in second.does("maintenance", "start", "ledger")
+    assert "ledger on m2: in maintenance" in second.does("maintenance", "start", "ledger")
     assert "own services" in second.does("maintenance", "start", "ledger@m3", codes=(1,))
-    assert "ledger-m2" in third.does("maintenance", "list")
-    assert "ledger-m2: maintenance ended" in second.does("maintenance", "end")
-    assert "of ledger-m2" in second.does("change", "record", "ledger", "new-checkout")
-    assert "ledger-m3" in second.does("change", "verify", "ledger@m3", "--wait", "1s", codes=(5,))
+    assert "ledger on m2" in third.does("maintenance", "list")
+    assert "ledger on m2: maintenance ended" in second.does("maintenance", "end")
+    assert "of ledger on m2" in second.does("change", "record", "ledger", "new-checkout")
+    assert "ledger on m3" in second.does(
+        "change", "verify", "ledger@m3", "--wait", "1s", codes=(5,)
+    )
 
     by_hand(lambda: str(third.pid()) in ask(engine, query="snapshot", service="ledger-m3"), 60, "")
     assert "LogPage" in ask(engine, query="log", service="ledger-m3")
@@ -76,7 +78,7 @@ def test_a_node_works_with_its_own_key_and_answers_the_engine(hosts: list[Host])
         walk = second.does("inspect", "ledger@m3", codes=(2,))
     finally:
         os.kill(pid, signal.SIGCONT)
-    assert "✗ [m3] ledger-m3 is suspended" in walk
+    assert "✗ [m3] ledger is suspended" in walk
 
     third.link("down")
     assert "node m3 is unreachable" in ask(engine, query="log", service="ledger-m3")

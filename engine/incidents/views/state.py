@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckReport  # noqa: TC001
 from engine.consensus.epochs import Epochs
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine, StateEvent
-from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, Vitals
+from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, MuteKind, Vitals
 from engine.incidents.views.alarms import escalation_alarms, fault_limit_alarms
 from engine.incidents.views.change_facts import with_undo_notice
 from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
@@ -277,7 +277,8 @@ class Projection:
             )
         notices += self._planned_work()
         notices += [
-            f"incident #{key.rpartition('#')[2]} does not page, because {it.kind} {it.name} is muted"
+            f"incident #{key.rpartition('#')[2]} does not page, because {it.kind} "
+            f"{label(self._council, it.name) if it.kind == MuteKind.SERVICE else it.name} is muted"
             for it in self.mutes.values()
             for key in it.incidents
         ]

@@ -13,6 +13,7 @@ from engine.stream.findings import ShownFinding
 from engine.stream.mutes import short_id
 from engine.stream.state import WarningRow
 from engine.summary.findings import ledger_findings, registry_finding
+from engine.summary.names import labelled_finding
 from engine.symptoms.mute_targets import warning_key
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -44,7 +45,9 @@ def active_warnings(
     for digest, finding in sorted(
         recorded.items(), key=lambda it: (it[0].hex() in cleared, it[1].since_ms, it[0])
     ):
-        shown = texts.get(digest.hex()) or registry_finding(finding)
+        shown = texts.get(digest.hex()) or labelled_finding(
+            council.manifest, registry_finding(finding)
+        )
         check, node, key = CHECKS.get(finding.check), finding.object.node, warning_key(finding)
         is_incident = digest in cited or (
             shown.is_critical and (check is None or check.opens_incident)
