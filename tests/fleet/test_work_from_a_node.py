@@ -67,6 +67,8 @@ def test_a_node_works_with_its_own_key_and_answers_the_engine(hosts: list[Host])
     assert "ledger on m2" in third.does("maintenance", "list")
     assert "ledger on m2: maintenance ended" in second.does("maintenance", "end")
     assert "of ledger on m2" in second.does("change", "record", "ledger", "new-checkout")
+    assert "ledger on m2" in engine.does("change", "list", "--service", "ledger@m2")
+    assert "Not included: ledger-m2, ledger-m3" in engine.does("mute", "ledger", "--for", "1s")
     assert "ledger on m3" in second.does(
         "change", "verify", "ledger@m3", "--wait", "1s", codes=(5,)
     )
