@@ -403,3 +403,26 @@ def test_a_failed_process_manager_is_a_service_of_the_walk(monkeypatch):
     monkeypatch.setattr("engine.walk.read.managers.tool_output", lambda *_: shown)
     found = [(it.name, it.exit) for it in failed_managers()]
     assert found == [("docker", "exit-code"), ("pm2-deploy", "protocol")]
+
+
+@pytest.mark.parametrize(
+    ("error", "is_blamed"),
+    [
+        ("CacheError: Error 113 connecting to cache:{port}. No route to host.", True),
+        ("ConnectionRefusedError: [Errno 111] Connection refused", True),
+        ("KeyError: 'price'", False),
+    ],
+)
+def test_a_connection_error_leads_to_the_dependency_on_another_machine(
+    host, monkeypatch, error, is_blamed
+):
+    monkeypatch.setattr(LocalSystem, "resolve", lambda *_: ("127.0.0.1",))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+        host.calls = (Address("cache", port),)
+        host.log.write_text(error.format(port=port) + "\n")
+        walk = host.walk(visits=OUTAGE)
+
+    assert walk.cause.summary.startswith(f"app cannot connect to cache:{port}") is is_blamed
+    assert (f"127.0.0.1:{port}" in [it.address for it in walk.steps]) is is_blamed
