@@ -2,12 +2,16 @@
 
 from collections.abc import Container, Iterable, Iterator
 
+from msgspec.structs import replace
+
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
 from engine.core.types import (
     ChangeInitiator,
     ChangeKind,
+    FaultKind,
     OutcomeKind,
     Repair,
     RevertChange,
@@ -164,7 +168,8 @@ def actions_taken(
         for it in _related_changes(incident, council, since_ms, ended_ms):
             if it.by is not ChangeInitiator.SWARM:
                 text = CHANGE_PHRASES[it.what].format(label(council, it.service))
-                others.append(IncidentAction(it.by, it.service, text, it.at_ms))
+                action = IncidentAction(it.by, it.service, text, it.at_ms)
+                others.append(replace(action, is_coincident=not _may_fix(it, incident, council)))
     for attempt in incident.attempts:
         if incident.is_copied(attempt):
             yield from _undo_actions(attempt, council)
@@ -196,6 +201,26 @@ def actions_taken(
                 action in refused_undos(attempt),
             )
     yield from others
+
+
+def _may_fix(
+    change: ServiceChangeObserved,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+) -> bool:
+    """Check whether a change fits the incident's cause.
+
+    A stop can only remove a service that does harm, and a confirmed cause is fixed in its own
+    service or in one that this service calls.
+    """
+    cause = incident_cause(council, incident) if council is not None else None
+    if change.what is ServiceChangeKind.STOPPED:
+        is_down = cause is not None and cause.fault is FaultKind.CRASH
+        return cause is not None and cause.service == change.service and not is_down
+    if council is None or cause is None or cause.status is not CauseStatus.CONFIRMED:
+        return True
+    near = (change.service, *council.manifest.callers_of(change.service))
+    return not cause.service or cause.service in near
 
 
 def _undo_actions(

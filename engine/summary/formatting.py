@@ -391,8 +391,9 @@ def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
 
 
 def describe_actions(account: IncidentSummary) -> str:
-    """List all actions taken, in order, naming the actor unless it was the swarm."""
-    return join_with_and(list(dict.fromkeys(_action_with_actor(it) for it in account.deeds)))
+    """List the attempted fixes, in order, naming the actor unless it was the swarm."""
+    fixes = (_action_with_actor(it) for it in account.deeds if not it.is_coincident)
+    return join_with_and(list(dict.fromkeys(fixes)))
 
 
 def _action_with_actor(it: IncidentAction) -> str:
@@ -414,7 +415,7 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
 
 def _describe_handling(account: IncidentSummary, noticed: str) -> str:
     own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
-    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
+    others = [it for it in account.deeds if not (it in own or it.is_coincident)]
     helped = _join_action_texts([it for it in own if it.helped])
     in_vain = [it for it in own if it.helped is False and not it.was_refused]
     unclear = [it for it in own if it.helped is None and not it.was_refused]
@@ -470,7 +471,14 @@ def _describe_handling(account: IncidentSummary, noticed: str) -> str:
         # notifications.
         if account.felt.failed and not account.felt.is_kept:
             found.append(f"{capitalize_first(describe_losses(account))}.")
-    return " ".join(found)
+    return " ".join((*found, *_describe_coincident(account)))
+
+
+def _describe_coincident(account: IncidentSummary) -> list[str]:
+    actions = with_repeat_counts(_action_with_actor(it) for it in account.deeds if it.is_coincident)
+    return (
+        [f"Meanwhile, {join_with_and(actions)}; nothing shows that this helped."] if actions else []
+    )
 
 
 def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:

@@ -148,6 +148,8 @@ class IncidentAction(SummaryStruct, frozen=True):
     """Whether the actuator refused the action, so that it changed nothing."""
     is_refused_undo: bool = False
     """Whether the action is the undo of a change, and the actuator objected to that undo itself."""
+    is_coincident: bool = False
+    """Whether somebody else took the action, and only its time connects it with the incident."""
 
 
 class PrecedingChange(SummaryStruct, frozen=True):

@@ -297,6 +297,22 @@ def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
     assert "nobody had to act" not in describe_response(account)
 
 
+def test_the_stop_of_another_service_is_not_credited_as_the_fix() -> None:
+    harness = ClusterHarness()
+    harness.open()
+    stop = ServiceChangeObserved(
+        "postgres", ServiceChangeKind.STOPPED, ChangeInitiator.PERSON, BEGAN_MS + 58_000
+    )
+    harness.all_say(AGENTS[:2], stop)
+    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
+
+    assert describe_actions(told(harness)) == ""
+    assert describe_response(told(harness)) == (
+        "The failure stopped after 1 min without any action by Incident Commander. "
+        "Meanwhile, somebody stopped postgres; nothing shows that this helped."
+    )
+
+
 def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
     harness = ClusterHarness()
     harness.open()
