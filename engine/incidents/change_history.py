@@ -64,9 +64,10 @@ def with_current_entries(found: WhatChanged, ledger: Path, *, for_people: bool) 
 
     def current(change: ShownChange) -> ShownChange:
         try:
-            return next(iter(changes_with_prefix(ledger, change.id)), change)
+            newest = next(iter(changes_with_prefix(ledger, change.id)), change)
         except Malformed:
             return change  # ``change list`` reports the damage.
+        return replace(newest, reverses=change.reverses)
 
     found = replace(
         found, blamed=tuple(map(current, found.blamed)), others=tuple(map(current, found.others))

@@ -200,6 +200,17 @@ def to_plain_line(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
     return truncate_middle(" ".join(seen.split()), most)
 
 
+def shortened_field(label: str, text: str, most: int) -> str:
+    """Return the text of the field ``label`` as one line of at most ``most`` characters.
+
+    A list of changes loses its end, because a cut in the middle would join two changes into one.
+    """
+    if label not in (FieldLabel.BLAMED, FieldLabel.CHANGES):
+        return to_plain_line(text, most)
+    line = to_plain_line(text, len(text))
+    return line if len(line) <= most else f"{line[: most - 1]}…"
+
+
 def uncut_command(command: str) -> str:
     """Return a finding's ``command`` or, if a channel would cut it off, a command that prints it."""
     return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} inspect"
@@ -211,7 +222,7 @@ def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list
     Only a stack trace, a diff and the path of a request have more than one line.
     """
     if not fact.has_lines:
-        return [to_plain_line(fact.words, most)]
+        return [shortened_field(fact.label, fact.words, most)]
     limit = most if fact.label == FieldLabel.REQUEST_PATH else min(most, MAX_TRACE_LINE)
     return [to_plain_line(it, limit) for it in fact.words.splitlines()]
 

@@ -23,7 +23,7 @@ from engine.notify.message import to_plain_line
 from engine.server.change_intake import MAX_RECENT, ChangeIntake
 from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
-from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders
+from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders, with_reversals
 from engine.summary.model import IncidentSummary  # noqa: TC001
 from engine.summary.names import shared_name
 from engine.telemetry.change_reports import ChangeReports
@@ -71,7 +71,7 @@ class ChangeViews:
         if recent is not self._converted or fleet is not self._fleet:
             self._shown = tuple(
                 replace(it, diff=diff_excerpt(it.diff), shared_name=shared_name(fleet, it.service))
-                for it in map(shown_change, recent)
+                for it in with_reversals(map(shown_change, recent))
             )
             self._converted, self._fleet = recent, fleet
         if not since_ms and not recent:

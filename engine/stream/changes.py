@@ -76,6 +76,8 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     """A unified diff with masked secrets. An LLM receives it only through the investigation tools."""
     shared_name: str = ""
     """The name that the service shares with its instances on other nodes, if it has any."""
+    reverses: str = ""
+    """In an incident's list, the id of the earlier change that somebody took back with this one."""
 
     @property
     def label(self) -> str:

@@ -11,6 +11,7 @@ from engine.core.installation import COMMAND
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeObserved, ChangeVerdict
 from engine.stream.changes import (
     PENDING,
+    SHORT_ID_CHARS,
     ShownChange,
     ShownFigure,
     ShownOwner,
@@ -96,6 +97,22 @@ def shown_change(entry: JudgedChange) -> ShownChange:
     )
 
 
+def with_reversals(changes: Iterable[ShownChange]) -> list[ShownChange]:
+    """Mark each change whose whole diff is the reverse of an earlier one. The newest comes first."""
+    found: list[ShownChange] = []
+    earlier: dict[tuple[object, ...], str] = {}
+    for change in reversed(list(changes)):
+        lines = change.diff.splitlines()[2:]
+        old, new = (frozenset(it[1:] for it in lines if it[:1] == mark) for mark in "-+")
+        part, reverses = (change.node, change.service, change.kind, change.name), ""
+        # A line on both sides has moved or is masked, and an unmarked line stands for omitted ones.
+        if (old or new) and old.isdisjoint(new) and all(it[:1] in "-+ @" for it in lines):
+            reverses = earlier.pop((*part, new, old), "")
+            earlier[*part, old, new] = change.id
+        found.append(change if change.is_undo else replace(change, reverses=reverses))
+    return found[::-1]
+
+
 def without_texts(change: ShownChange) -> ShownChange:
     """Return ``change`` without its diff and the other texts from the monitored system, for an LLM."""
     return replace(
@@ -179,7 +196,9 @@ def verdict_label(change: ShownChange) -> str:
 def describe_shown_change(change: ShownChange) -> str:
     """Return what changed, followed by the change's id, author and verdict."""
     author = f" by {change.author}" if change.author else ""
-    return f"{change_statement(change)} (change {change.short_id}{author}, {verdict_label(change)})"
+    undo = f", undoes change {change.reverses[:SHORT_ID_CHARS]}" if change.reverses else ""
+    details = f"change {change.short_id}{author}, {verdict_label(change)}{undo}"
+    return f"{change_statement(change)} ({details})"
 
 
 def describe_owner(owner: ShownOwner) -> str:

@@ -65,10 +65,12 @@ def what_changed(
     if not blamed and suspects and suspects[0].kind in _CHANGE_FAULTS:
         blamed = _last_deployment(related, suspects[0].service, since_ms)
     del blamed[MAX_BLAMED:]
+    taken_back = {it.reverses for it in related if it.loaded_ms and it.live_ms < since_ms}
     others = [
         it
         for it in related
         if it not in blamed
+        and it.id not in taken_back
         and it.live_ms >= since_ms - LOOKBACK_MS
         and not (it.is_undo and it.at_ms >= since_ms)  # The summary lists that as an action.
     ]

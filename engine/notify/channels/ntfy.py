@@ -12,7 +12,13 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.http import ChannelHttpResponse, send_http_request
-from engine.notify.message import NotificationMessage, as_text, lines_of, to_plain_line
+from engine.notify.message import (
+    NotificationMessage,
+    as_text,
+    lines_of,
+    shortened_field,
+    to_plain_line,
+)
 from engine.notify.secrets import Secrets
 from engine.notify.settings import split_ntfy_url
 
@@ -39,7 +45,7 @@ def render_ntfy_message(
     """Render ``message`` as the body of ntfy's publish request. The text is never parsed as markup."""
     lines = ["This may be a duplicate."] if again else []
     lines += [
-        as_text(it) if it.has_lines else to_plain_line(as_text(it), 400)
+        as_text(it) if it.has_lines else shortened_field(it.label, as_text(it), 400)
         for it in lines_of(message, zone)
         if it.words != message.url
     ]

@@ -41,12 +41,13 @@ from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import (
     EngineStatusReport,
     FieldLabel,
+    NotificationField,
     NotificationStage,
     OpenProblem,
 )
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
-from engine.notify.message import lines_of
+from engine.notify.message import lines_of, text_lines
 from engine.remediation.actuator.authorization import PLAN_EXPIRED
 from engine.stream.changes import ChangeHistory
 from engine.summary.change_text import (
@@ -55,6 +56,7 @@ from engine.summary.change_text import (
     for_llm,
     shared_edits,
     shown_change,
+    with_reversals,
 )
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentAction
@@ -69,7 +71,7 @@ HOUR_MS = 3_600_000
 
 
 def history(*entries: JudgedChange, since_ms: int = 1, hidden: str = "") -> ChangeHistory:
-    shown = sorted(map(shown_change, entries), key=lambda it: -it.at_ms)
+    shown = with_reversals(sorted(map(shown_change, entries), key=lambda it: -it.at_ms))
     return ChangeHistory(
         changes=tuple(replace(it, diff=diff_excerpt(it.diff)) for it in shown),
         observed_ms={it.name: since_ms for it in FLEET.service if it.name != hidden},
@@ -429,3 +431,33 @@ def test_only_an_objection_to_the_undo_withdraws_it_from_the_page_and_the_banner
 
     assert ("git checkout old" in str(page)) is is_recommended
     assert ("undo change" in str(notices)) is is_recommended
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "after_ms", "is_listed"),
+    [
+        ("+drop 6432", "-drop 6432", -60_000, False),
+        ("+drop 6432", "-drop 6432", HOUR_MS, True),
+        ("+drop 6432", "-drop 22", -60_000, True),
+        ("-key ***\n+key ***", "-key ***\n+key ***", -60_000, True),
+        ("+a\n(1 more line not shown)", "-a\n(1 more line not shown)", -60_000, True),
+    ],
+)
+def test_a_change_that_was_taken_back_before_the_incident_is_no_candidate(
+    failing: FailingSite, first: str, second: str, after_ms: int, is_listed: bool
+) -> None:
+    made, later = (
+        entry(HOST, at_ms, diff=f"--- rules\n+++ rules\n@@ -1 +1 @@\n{lines}", loaded_ms=at_ms)
+        for lines, at_ms in ((first, BEGAN_MS - HOUR_MS), (second, BEGAN_MS + after_ms))
+    )
+    text = facts(failing, history(made, later))[FieldLabel.CHANGES]
+
+    assert (f"(change {made.change.short_id}" in text) is is_listed
+    assert f"(change {later.change.short_id}" in text
+    assert is_listed or f"undoes change {made.change.short_id}" in text
+
+
+def test_a_shortened_list_does_not_join_two_changes() -> None:
+    field = NotificationField(FieldLabel.CHANGES, "rule 1 was removed; rule 2 was added")
+
+    assert text_lines(field, 22) == ["rule 1 was removed; r…"]
