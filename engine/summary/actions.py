@@ -210,8 +210,8 @@ def _may_fix(
 ) -> bool:
     """Check whether a change fits the incident's cause.
 
-    A stop can only remove a service that does harm, and a confirmed cause is fixed in its own
-    service or in one that this service calls.
+    A stop can only remove a service that does harm. A confirmed cause is fixed in its own service
+    or, unless a check has found it there, in one that this service calls.
     """
     cause = incident_cause(council, incident) if council is not None else None
     if change.what is ServiceChangeKind.STOPPED:
@@ -219,8 +219,8 @@ def _may_fix(
         return cause is not None and cause.service == change.service and not is_down
     if council is None or cause is None or cause.status is not CauseStatus.CONFIRMED:
         return True
-    near = (change.service, *council.manifest.callers_of(change.service))
-    return not cause.service or cause.service in near
+    callers = council.manifest.callers_of(change.service) if cause.finding is None else ()
+    return not cause.service or cause.service in (change.service, *callers)
 
 
 def _undo_actions(
