@@ -168,8 +168,8 @@ def actions_taken(
         for it in _related_changes(incident, council, since_ms, ended_ms):
             if it.by is not ChangeInitiator.SWARM:
                 text = CHANGE_PHRASES[it.what].format(label(council, it.service))
-                action = IncidentAction(it.by, it.service, text, it.at_ms)
-                others.append(replace(action, is_coincident=not _may_fix(it, incident, council)))
+                taken = IncidentAction(it.by, it.service, text, it.at_ms)
+                others.append(replace(taken, is_coincident=not _may_fix(it, incident, council)))
     for attempt in incident.attempts:
         if incident.is_copied(attempt):
             yield from _undo_actions(attempt, council)

@@ -18,6 +18,8 @@ from engine.core.types import (
     ChangeKind,
     OutcomeKind,
     RevertChange,
+    ServiceChangeKind,
+    ServiceChangeObserved,
     StepFailureExplained,
 )
 from engine.incidents.change_history import FILE_NAME, with_current_entries
@@ -50,6 +52,7 @@ from engine.notify.json_payload import body_of
 from engine.notify.message import lines_of, text_lines
 from engine.remediation.actuator.authorization import PLAN_EXPIRED
 from engine.stream.changes import ChangeHistory
+from engine.summary.actions import actions_taken
 from engine.summary.change_text import (
     MAX_EXCERPT_LINES,
     diff_excerpt,
@@ -60,7 +63,7 @@ from engine.summary.change_text import (
 )
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentAction
-from tests.cluster_harness import ACTUATOR, restart
+from tests.cluster_harness import ACTUATOR, AGENTS, restart
 from tests.console_text import incident_text
 from tests.example_changes import DIFF, HEALTHY, ROUTE, UNHEALTHY, entry, store
 from tests.unit.agents.checked_site import BEGAN_MS, DB, FLEET, WEB, WIKI, WORKER
@@ -461,3 +464,17 @@ def test_a_shortened_list_does_not_join_two_changes() -> None:
     field = NotificationField(FieldLabel.CHANGES, "rule 1 was removed; rule 2 was added")
 
     assert text_lines(field, 22) == ["rule 1 was removed; r…"]
+
+
+def test_only_a_restart_that_fits_the_confirmed_cause_counts_as_a_fix(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.lock(12)
+    site.run(10)
+    for service in (WEB, DB):
+        restarted = ServiceChangeObserved(
+            service, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, site.now_ms
+        )
+        site.harness.all_say(AGENTS[:2], restarted)
+    actions = actions_taken(site.incidents[0], site.council, BEGAN_MS, 0)
+
+    assert {it.service: it.is_coincident for it in actions} == {WEB: True, DB: False}
