@@ -475,6 +475,6 @@ def test_only_a_restart_that_fits_the_confirmed_cause_counts_as_a_fix(tmp_path: 
             service, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, site.now_ms
         )
         site.harness.all_say(AGENTS[:2], restarted)
-    actions = actions_taken(site.incidents[0], site.council, BEGAN_MS, 0)
+    actions = actions_taken(replace(site.incidents[0], subject=WEB), site.council, BEGAN_MS, 0)
 
     assert {it.service: it.is_coincident for it in actions} == {WEB: True, DB: False}
