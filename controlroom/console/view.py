@@ -119,7 +119,10 @@ class View(Widget):
     def poll(
         self, ask: Callable[[Query], Awaitable[Answer]], every_s: float
     ) -> "PolledQuery[Query, Answer]":
-        """Return a query that is sent with ``ask`` and repeated while the view is visible."""
+        """Return a query that is sent with ``ask`` and repeated while the view is visible.
+
+        With an infinite ``every_s``, each query is sent only once.
+        """
         polled = PolledQuery(self, ask, every_s)
         self._polls.append(polled.tick)
         return polled
@@ -150,10 +153,10 @@ class PolledQuery(Generic[Query, Answer]):
     ) -> None:
         self._view = view
         self._ask = ask
-        self._every_ns = round(every_s * 1e9)
+        self._every_ns = every_s * 1e9
         self._query: Query | None = None
         self._answer: Answer | None = None
-        self._due_ns = 0
+        self._due_ns: float = 0
         self._is_waiting = False
         self.error = ""
         """Why the newest request failed, or an empty string."""

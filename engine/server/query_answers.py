@@ -118,7 +118,9 @@ class EngineQueries:
             *(query.service, self._machine, self._window, self._projection.resources),
             *(self._clock.unix_ms(), self._screen.host),
         )
-        return replace(details, actions=actions, no_actions_reason=reason)
+        spec = self._machine.manifest.spec(query.service)
+        kind = spec.kind if spec else ""
+        return replace(details, actions=actions, no_actions_reason=reason, kind=kind)
 
     async def log(self, query: LogQuery) -> LogPage:
         """Return a service's newest log lines."""

@@ -227,6 +227,13 @@ class ServiceDetails(msgspec.Struct, frozen=True):
     no_actions_reason: str = ""
     note: str = ""
     """What is missing from these details and why, such as that a replay has no routes."""
+    kind: str = ""
+    """The service's ``kind`` in the settings. Empty in a replay and from an older engine."""
+
+    @property
+    def may_have_sessions(self) -> bool:
+        """Whether the service can be a SQL database, which a ``SessionsQuery`` needs."""
+        return self.kind not in ("http", "redis")
 
 
 class LogEntry(msgspec.Struct, frozen=True):
@@ -403,7 +410,16 @@ async def answer_query(source: QuerySource, query: Query) -> msgspec.Struct:
             return await source.history(query)
         case IncidentQuery():
             return await source.incident(query)
-        case _ if isinstance(source, DiagnosticSource):
-            return await source.diagnose(query)
         case _:
-            raise QueryFailed("this source has no diagnostic data")
+            return await answer_diagnostic(source, query)
+
+
+async def answer_diagnostic(source: QuerySource, query: DiagnosticQuery) -> Diagnostics:
+    """Return the answer of ``source`` to a diagnostic query.
+
+    Raises:
+        QueryFailed: The source has no answer.
+    """
+    if not isinstance(source, DiagnosticSource):
+        raise QueryFailed("this source has no diagnostic data")
+    return await source.diagnose(query)

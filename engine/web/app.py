@@ -17,6 +17,7 @@ from engine.stream.local_instances import target_of
 from engine.stream.pace import TokenBucket
 from engine.stream.queries import QueryFailed
 from engine.web import controls
+from engine.web.diagnostics_page import TOPICS
 from engine.web.exchange import Page, Route, Session, WebRequest, WebResponse
 from engine.web.feed import EngineFeed
 from engine.web.layout import attribute, page, render_page
@@ -74,6 +75,7 @@ class WebApp:
             "incident": Route(partial(self._live_page, loader.incident)),
             "service": Route(partial(self._live_page, loader.service)),
             "history": Route(partial(self._live_page, loader.history)),
+            **dict.fromkeys(TOPICS, Route(self._diagnostics, ("GET", "POST"))),
             "login": Route(self._login, ("GET", "POST"), needs_session=False),
             "logout": Route(self._logout, ("POST",)),
         }
@@ -144,6 +146,10 @@ class WebApp:
         if request.is_stream:
             return WebResponse(200, updates=current)
         content = await load(request)
+        return WebResponse(content.status, render_page(content, request.session))
+
+    async def _diagnostics(self, request: WebRequest) -> WebResponse:
+        content = await self._loader.diagnostics(request)
         return WebResponse(content.status, render_page(content, request.session))
 
     async def _login(self, request: WebRequest) -> WebResponse:

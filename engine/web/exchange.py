@@ -56,6 +56,8 @@ class Page(NamedTuple):
     """The interval at which a browser without JavaScript reloads the page, or 0 for never."""
     status: int = 200
     """The HTTP status: 202 while the engine is still working on the content."""
+    is_live: bool = True
+    """Whether the browser asks for live updates of the page."""
 
 
 PageSource = Callable[[], Awaitable[Page | None]]

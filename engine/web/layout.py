@@ -167,7 +167,7 @@ def live_parts(content: Page) -> dict[str, str]:
 
 
 def render_page(content: Page, session: Session | None = None) -> str:
-    """Render a page that updates itself as a complete document."""
+    """Render a page as a complete document, which updates itself if the page is live."""
     parts = "".join(f'<div id="{key}">{it}</div>' for key, it in live_parts(content).items())
     offline = (
         '<p id="offline" class="banner broken" role="alert" hidden>No connection to Incident '
@@ -175,10 +175,11 @@ def render_page(content: Page, session: Session | None = None) -> str:
     )
     reload = f'<noscript><meta http-equiv="refresh" content="{content.reload_s}"></noscript>'
     access = "no" if session is None else "device" if session.device else "yes"
+    live = " data-live" if content.is_live else ""
     return document(
         content.title,
         f"{_header(content.name) if content.has_navigation else ''}"
-        f'<main data-live data-plan="{attribute(content.plan)}">{offline}{parts}</main>'
+        f'<main{live} data-plan="{attribute(content.plan)}">{offline}{parts}</main>'
         '<p id="result" role="status"></p>',
         f'data-page="{content.name}" data-session="{access}" '
         f'data-incident="{attribute(content.incident)}"',

@@ -1,11 +1,13 @@
 """Fetches what each page of the web interface displays from the engine, and lays the page out."""
 
+import asyncio
 from contextlib import suppress
 from datetime import tzinfo
 
 from engine.core.installation import COMMAND
 from engine.stream.queries import (
     ChangesQuery,
+    Diagnostics,
     HistoryQuery,
     IncidentQuery,
     LogPage,
@@ -13,10 +15,18 @@ from engine.stream.queries import (
     QueryFailed,
     ServiceDetails,
     ServiceQuery,
+    answer_diagnostic,
 )
 from engine.stream.state import ScreenState
 from engine.summary.formatting import capitalize_first
 from engine.web import controls
+from engine.web.diagnostics_page import (
+    NEEDS_OPERATOR,
+    TOPICS,
+    diagnostic_buttons,
+    diagnostics_page,
+    is_operator,
+)
 from engine.web.exchange import Page, WebRequest
 from engine.web.feed import AnswerPendingError, EngineFeed
 from engine.web.history_page import DEFAULT_PERIOD, PERIODS, history_page
@@ -28,7 +38,7 @@ from engine.web.incident_page import (
     view_of_details,
     view_of_row,
 )
-from engine.web.layout import incident_number, paragraph, text
+from engine.web.layout import format_time, incident_number, paragraph, text
 from engine.web.overview_page import overview_page
 from engine.web.service_page import MAX_FILTER_CHARACTERS, ServiceView, service_page
 
@@ -37,6 +47,8 @@ SERVICE_CHANGES = 10
 MAX_NAME_CHARACTERS = 200
 LOADING_RELOAD_S = 2
 """How soon a browser without JavaScript asks again for a page that is still loading."""
+DIAGNOSTICS_TIMEOUT_S = 11.0
+"""How long a page waits for processes or sessions. The server ends each request after 15 s."""
 
 
 class PageLoader:
@@ -108,8 +120,28 @@ class PageLoader:
             log = await feed.ask(feed.queries.log, LogQuery(name, 0, contains, LOG_LINES), 1.5)
         except QueryFailed as error:
             log = LogPage(empty_reason=capitalize_first(str(error)))
-        view = ServiceView(row, details, changes, log, contains, problem)
+        buttons = diagnostic_buttons(request.session, details)
+        view = ServiceView(row, details, changes, log, contains, problem, buttons)
         return service_page(view, state, self._zone, feed.warning)
+
+    async def diagnostics(self, request: WebRequest) -> Page:
+        """Return the processes or the sessions of the service ``name``. Only a POST reads them."""
+        topic, name = request.name, request.query.get("name", "")
+        if not is_operator(request.session):
+            return self._rejection(403, "Not permitted", NEEDS_OPERATOR)
+        if (state := await self._feed.state()) is None:
+            return self._rejection(503, "Status unknown", self._feed.warning)
+        if (row := state.services.get(name)) is None:
+            return self._rejection(404, "Unknown service", f"no service is called “{name}”")
+        if request.method != "POST":
+            return diagnostics_page(topic, row, None)
+        try:
+            async with asyncio.timeout(DIAGNOSTICS_TIMEOUT_S):
+                answer = await answer_diagnostic(self._feed.queries, TOPICS[topic](name))
+        except (QueryFailed, TimeoutError) as error:
+            reason = str(error) or f"no answer arrived within {DIAGNOSTICS_TIMEOUT_S:.0f} s"
+            answer = Diagnostics(missing=(f"Not read: {reason}.",))
+        return diagnostics_page(topic, row, answer, format_time(request.now_ms, self._zone))
 
     async def history(self, request: WebRequest) -> Page:
         """Return the history page for the period ``days``."""
@@ -132,6 +164,10 @@ class PageLoader:
     def _without_engine(self, name: str) -> Page:
         advice = f"this page reconnects by itself. On the engine's host, run {COMMAND} doctor"
         return self._notice(name, "Status unknown", advice)
+
+    def _rejection(self, status: int, title: str, reason: str) -> Page:
+        notice = self._notice("diagnostics", title, reason)
+        return notice._replace(status=status, is_live=False, warning="")
 
     def _notice(self, name: str, title: str, reason: str) -> Page:
         body = f"<h1>{text(title)}</h1>{paragraph(capitalize_first(reason))}"

@@ -52,6 +52,8 @@ class ServiceView(NamedTuple):
     log_filter: str = ""
     problem: str = ""
     """Why ``details`` could not be loaded. Empty if they were."""
+    buttons: str = ""
+    """The HTML that leads to the service's processes and sessions."""
 
 
 def service_page(
@@ -99,6 +101,7 @@ def service_page(
             + table(("Called by", "Traffic", "Errors", "Latency"), callers),
         ),
         "secondary": card("Replicas", table(("Replica", "Health"), replicas))
+        + card("Processes and sessions" if details.may_have_sessions else "Processes", view.buttons)
         + card("Changes", change_list(view.changes, zone))
         + card("Not monitored", items(gaps)),
         "log": card("Log", _log(view, zone)),

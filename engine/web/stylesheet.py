@@ -53,7 +53,7 @@ ul,dl,dd,figure{margin:0;padding:0}ul{list-style:none}
 .timeline>li{display:flex;align-items:baseline;gap:.7rem;padding:.2rem 0;font-size:.875rem}
 time{flex:none;font-variant-numeric:tabular-nums}
 .facts dt{margin-top:.5rem}
-pre,code,.log{font:.8125rem/1.4 ui-monospace,"SF Mono",Menlo,Consolas,"DejaVu Sans Mono",monospace}
+pre,code,.log,.output{font:.8125rem/1.4 ui-monospace,"SF Mono",Menlo,Consolas,"DejaVu Sans Mono",monospace}
 pre{margin:.3rem 0;padding:.4rem .55rem;border-radius:.4rem;background:var(--well);white-space:pre-wrap;unicode-bidi:isolate}
 a.entry{display:block;color:inherit;text-decoration:none}
 a.entry:hover b{text-decoration:underline}
@@ -111,6 +111,7 @@ border-radius:.5rem;background:var(--ink);color:var(--paper);font-weight:600}
 .log{display:flex;flex-direction:column-reverse;max-height:24rem;padding:.4rem .55rem;overflow-y:auto;border-radius:.4rem;
 background:var(--well);white-space:pre-wrap}
 .log b{color:var(--tone)}.log p{margin:0}
+.output p{padding-left:2ch;text-indent:-2ch;white-space:pre-wrap}.output .indent1{margin-left:2ch}.output .indent2{margin-left:4ch}
 dialog.card{width:30rem;max-width:92vw;padding:1rem;color:var(--ink)}dialog::backdrop{background:#0009}
 footer{color:var(--soft);font-size:.8125rem}
 @media(min-width:56rem){
@@ -124,7 +125,7 @@ main:has(#fix){display:flow-root}main:has(#fix)>*{margin-bottom:.9rem}main:has(#
 main #fix,main #actions,main #events{margin:0 0 .9rem calc(56% + .9rem)}
 #primary .plot{height:8rem}
 #actions{max-height:none;padding:.85rem 1rem;border:1px solid var(--accent);border-radius:.6rem;box-shadow:none}
-.figures dd{font-size:1.5rem}.services .value small{display:inline}#fleet .buttons{max-width:16rem}
+.figures dd{font-size:1.5rem}.services .value small{display:inline}#fleet .buttons,#heading .buttons{max-width:16rem}
 .services>li{grid-template-columns:2fr repeat(3,1fr);gap:1rem}.services .name{grid-column:auto}
 .sites>li{grid-template-columns:2.6fr repeat(3,1fr);column-gap:1rem}.sites div{grid-column:auto}.sites p small{display:inline}
 .charts{display:grid;grid-template-columns:repeat(3,1fr);gap:1.5rem}.charts figure{margin:0}.charts .plot{height:8rem}

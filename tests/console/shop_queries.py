@@ -10,6 +10,8 @@ from engine.stream.queries import (
     ChangeList,
     ChangeQuery,
     ChangesQuery,
+    DiagnosticQuery,
+    Diagnostics,
     HistoryDay,
     HistoryQuery,
     IncidentDetails,
@@ -71,6 +73,9 @@ class ShopQueries:
     def __init__(self) -> None:
         self.asked: list[StreamQuery] = []
         self.failure = ""
+        self.diagnostics = Diagnostics(
+            ("Processes of payments:", "  pid 41 gunicorn", "  pid 42 cron")
+        )
         self.lines = [
             LogEntry(NOW_MS - 2_000, "info", "POST /charge 200"),
             LogEntry(NOW_MS - 1_000, "error", "timeout while waiting for a connection"),
@@ -84,6 +89,7 @@ class ShopQueries:
             replicas=(ReplicaDetails("payments-1", "broken", "restarted 3 times"),),
             findings=(finding,),
             no_actions_reason="the policy permits no action",
+            kind="http",
         )
         diff = ("--- app.toml", "+++ app.toml", "@@ -3 +3 @@", "-pool_size = 20", "+pool_size = 2")
         self.details = {
@@ -106,6 +112,10 @@ class ShopQueries:
             return LogPage(empty_reason="this log is not read")
         new = [it for it in self.lines[query.after :] if query.contains.lower() in it.text.lower()]
         return LogPage(tuple(new[-query.limit :]), len(self.lines), max(0, len(new) - query.limit))
+
+    async def diagnose(self, query: DiagnosticQuery) -> Diagnostics:
+        self._record(query)
+        return self.diagnostics
 
     async def changes(self, query: ChangesQuery) -> ChangeList:
         self._record(query)

@@ -11,12 +11,25 @@ from msgspec.structs import replace
 
 from controlroom.console.app import ConsoleApp, ExitChoice
 from controlroom.console.modals import ChoiceDialog
+from controlroom.console.views.service import ServiceView
 from controlroom.shared.recording_player import RecordingSource
 from engine.core.codec import decode
+from engine.core.net.access import AccessScope, Grant, sign
+from engine.core.net.token import read_token
 from engine.core.types import RevertRequested, Signed
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.hub import Hub, open_hub
-from engine.stream.queries import ChangesQuery, LogEntry, LogQuery, RouteTraffic, ServiceQuery
+from engine.stream.local_instances import EngineLocator
+from engine.stream.queries import (
+    ChangesQuery,
+    Diagnostics,
+    LogEntry,
+    LogQuery,
+    RouteTraffic,
+    ServiceQuery,
+    SessionsQuery,
+    SnapshotQuery,
+)
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import DrillRow, DrillTimes, LlmCosts, ScreenState
 from engine.stream.wire import CommandReply, SignedCommand
@@ -123,6 +136,69 @@ async def test_untrusted_text_stays_text(stage, queries) -> None:
     async with payments(stage, queries) as desk:
         await desk.sees("log [bold]x[/] ·[2J", "GET [bold]x[/] ·[2J")
         assert "\x1b" not in whole_screen(desk.app)
+
+
+async def test_processes_are_read_once_for_each_key_press(stage, queries) -> None:
+    async with payments(stage, queries) as desk:
+        await desk.press("C", "P")
+        await desk.sees("payments processes", "pid 41 gunicorn")
+        desk.app.screen.query_one(ServiceView).frame(time.monotonic_ns() + 10**15)
+        queries.diagnostics = Diagnostics((f"pid 43 {HOSTILE}",), (f"Not read: {HOSTILE}",))
+        await desk.pilot.pause()
+        await desk.press("P")
+        await desk.sees("pid 43 [bold]x[/] ·[2J", "▲ Not read: [bold]x[/] ·[2J")
+        await desk.press("escape")
+        await desk.sees("payments log", "timeout while waiting")
+
+        live = [it for it in queries.asked if isinstance(it, SnapshotQuery | SessionsQuery)]
+        assert live == [SnapshotQuery("payments")] * 2
+
+
+async def test_escape_clears_the_filter_of_the_processes_before_it_closes_them(
+    stage, queries
+) -> None:
+    async with payments(stage, queries) as desk:
+        await desk.press("P")
+        await desk.sees("gunicorn")
+        await desk.press("slash", *"cron", "enter")
+        await until(lambda: "gunicorn" not in whole_screen(desk.app))
+        await desk.press("escape")
+        await desk.sees("gunicorn")
+        await desk.press(CHANGES, SERVICE)
+        await desk.sees("payments log")
+
+
+async def test_a_failed_refresh_replaces_the_sessions_by_its_reason(stage, queries) -> None:
+    queries.payments = replace(queries.payments, kind="postgres")
+    queries.diagnostics = Diagnostics(("session 318: idle in transaction",))
+    async with payments(stage, queries) as desk:
+        await desk.sees("C Sessions")
+        await desk.press("C")
+        await desk.sees("payments sessions", "session 318")
+        assert SessionsQuery("payments") in queries.asked
+
+        queries.failure = "node db is unreachable"
+        await desk.press("C")
+        await desk.sees("▲ node db is unreachable")
+        assert "session 318" not in whole_screen(desk.app)
+
+
+async def test_a_viewer_sees_the_log_but_not_the_processes(stage, queries, tmp_path) -> None:
+    async with open_hub(stage.paths, epoch=1, on_command=stage.take, queries=queries) as hub:
+        hub.publish(replace(shop(), services={"payments": shop().services["payments"]}))
+        token = tmp_path / "viewer"
+        token.touch(0o600)
+        token.write_text(sign(read_token(stage.paths.stream_token), Grant(AccessScope.VIEWER)))
+        stage.place = EngineLocator(url=stage.place.target().url, token_file=token)
+        async with stage.console(SIZES[1]) as (app, pilot):
+            desk = Desk(hub, app, pilot)
+            await until(lambda: app.store.live.services)
+            await desk.press(SERVICE)
+            await desk.sees("timeout while waiting")
+            await desk.press("P")
+            await desk.sees("a viewer token may not")
+
+    assert SnapshotQuery("payments") not in queries.asked
 
 
 async def test_a_hidden_view_sends_no_queries(stage, queries) -> None:

@@ -231,6 +231,14 @@ async def approve_from_the_notification(site: Site, phone: Page, stranger: Page)
     assert not in_the_log(site.paths, b"frozen")
 
 
+async def read_the_processes(site: Site, phone: Page) -> None:
+    await phone.goto(f"{site.url}service?name=orders")
+    await phone.get_by_role("button", name="Show processes").click()
+    await phone.get_by_role("button", name="Refresh").wait_for()
+    assert (site.folder / "site" / "orders.pid").read_text() in await phone.inner_text("#answer")
+    assert await phone.evaluate("document.documentElement.scrollWidth") == 360
+
+
 async def revocation_ends_the_session(site: Site, phone: Page) -> None:
     await phone.goto(site.url)
     assert "recorded the freeze" in await press(phone, "Freeze automation")
@@ -257,4 +265,5 @@ async def test_a_phone_enrols_approves_a_fix_and_is_revoked(tmp_path: Path) -> N
         await enrol(site, phone, stranger)
         await baseline
         await approve_from_the_notification(site, phone, stranger)
+        await read_the_processes(site, phone)
         await revocation_ends_the_session(site, phone)

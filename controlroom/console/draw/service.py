@@ -13,7 +13,7 @@ from controlroom.console.draw.charts import (
     markers_of,
     traffic_series,
 )
-from controlroom.console.draw.paragraphs import paragraph, section
+from controlroom.console.draw.paragraphs import paragraph, pending_lines, section
 from controlroom.console.draw.text import (
     GLYPHS,
     ROLES,
@@ -30,10 +30,11 @@ from controlroom.console.draw.text import (
     milliseconds,
     percent,
     table_line,
+    wrap_exact,
 )
 from controlroom.shared.log_tail import LogTail, TailLine
 from engine.stream.findings import ShownFinding
-from engine.stream.queries import RouteTraffic, ServiceDetails
+from engine.stream.queries import Diagnostics, RouteTraffic, ServiceDetails
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
 _WORST_FIRST = (Health.BROKEN, Health.WARN, Health.UNKNOWN, Health.OK)
@@ -234,6 +235,19 @@ def log_lines(tail: LogTail, contains: str, width: int, zone: tzinfo | None) -> 
         lines.append(_log_line(line, zone))
     nothing = f"no recent line contains “{contains}”" if contains else "no recent log lines"
     return lines or paragraph(tail.empty_reason or nothing, width, TextRole.DIM)
+
+
+def diagnostic_lines(answer: Diagnostics, width: int) -> list[StyledLine]:
+    """Return warnings about what could not be read, and then the answer with its indentation."""
+    lines = [line for it in answer.missing for line in pending_lines(it, width)]
+    for number, text in enumerate(answer.lines):
+        body = text.lstrip(" ")
+        indent = " " * min(len(text) - len(body), width // 4)
+        lines += (
+            StyledLine(str(number), (TextSpan(f"{indent}{'  ' if place else ''}{part}"),))
+            for place, part in enumerate(wrap_exact(clean(body), width - len(indent) - 2))
+        )
+    return lines or paragraph("the answer is empty", width, TextRole.DIM)
 
 
 def log_title(shown: LogTail, newest: LogTail, *, is_paused: bool) -> str:

@@ -1,5 +1,10 @@
-"""The Service view: one service's charts, findings, routes, replicas, dependencies and live log."""
+"""The Service view: one service's charts, findings, routes, replicas, dependencies and live log.
 
+On request, the service's processes or database sessions replace these panels.
+"""
+
+import math
+from functools import partial
 from typing import ClassVar
 
 from textual.app import ComposeResult
@@ -13,6 +18,7 @@ from controlroom.console.draw.service import (
     CALLS_KEY,
     CHANGE_KEY,
     detail_lines,
+    diagnostic_lines,
     log_lines,
     log_title,
     route_lines,
@@ -20,12 +26,20 @@ from controlroom.console.draw.service import (
     status_line,
     trend_lines,
 )
-from controlroom.console.draw.text import StyledLine, TextRole, clean
+from controlroom.console.draw.text import StyledLine, TextRole, clean, clock
 from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from controlroom.console.views.parts import SearchPanel, is_replay
 from controlroom.shared.log_tail import LogTail
-from engine.stream.queries import LogQuery, ServiceDetails, ServiceQuery
+from engine.stream.queries import (
+    LogQuery,
+    ServiceDetails,
+    ServiceQuery,
+    SessionsQuery,
+    SnapshotQuery,
+    answer_diagnostic,
+)
+from engine.stream.service_names import service_label
 from engine.stream.state import ScreenState, ServiceRow
 
 DETAILS_EVERY_S = 3.0
@@ -44,12 +58,18 @@ class ServiceView(View):
     ServiceView Vertical { width: 1fr; }
     ServiceView.-full-log Horizontal, ServiceView.-full-log #service-charts,
     ServiceView.-full-log #service-list { display: none; }
+    ServiceView #diagnostics { display: none; }
+    ServiceView.-diagnostics #diagnostics { display: block; }
+    ServiceView.-diagnostics Vertical, ServiceView.-diagnostics #service-list { display: none; }
     """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("l", "full_log", "Full log", id="service.log"),
         Binding("f", "pause_log", "Pause log", id="service.pause-log"),
         Binding("f", "follow_log", "Follow log", id="service.follow-log"),
         Binding("A", "request_action", "Run an action", id="service.action"),
+        Binding("P", "processes", "Processes", id="service.processes"),
+        Binding("C", "sessions", "Sessions", id="service.sessions"),
+        Binding("escape", "close_diagnostics", "Close", id="service.close"),
     ]
 
     def __init__(self, context: ViewContext) -> None:
@@ -59,9 +79,15 @@ class ServiceView(View):
         self._facts = Panel(id="service-details", title="details")
         self._routes = Panel(id="routes", title="routes")
         self._log = SearchPanel(id="log", follow=True, filterable=True)
+        self._diagnostics = Panel(id="diagnostics", filterable=True)
         self._middle = Horizontal(self._facts, self._routes)
         self._details = self.poll(context.queries.service, DETAILS_EVERY_S)
         self._tails = self.poll(self._read_log, LOG_EVERY_S)
+        # Never repeated, because a stack tool can pause the processes that it reads.
+        self._answer = self.poll(partial(answer_diagnostic, context.queries), math.inf)
+        self._requested: SnapshotQuery | SessionsQuery | None = None
+        self._painted_answer: object = None
+        self._may_have_sessions = False
         self._collected: tuple[tuple[LogQuery, int] | None, LogTail] = (None, LogTail())
         """The lines so far, with their query and the engine start that the cursor belongs to."""
         self._log_query: LogQuery | None = None
@@ -74,15 +100,20 @@ class ServiceView(View):
         """Lay out the list to the left of the charts, the details and the log."""
         yield self._list
         yield Vertical(self._charts, self._middle, self._log)
+        yield self._diagnostics
 
     def enter(self, subject: str) -> None:
         """Select the service ``subject``, if one is given."""
+        self._request(None)
         if subject:
             self._list.set_filter("")
             self._list.select(subject)
 
     def paint(self, state: ScreenState) -> None:
         """Draw the list and the selected service."""
+        if self._requested is not None:
+            self._paint_diagnostics()
+            return
         self._list.show(service_lines(state))
         row = state.services.get(self._list.chosen)
         self._middle.visible = self._log.visible = row is not None
@@ -113,6 +144,7 @@ class ServiceView(View):
     def _paint_details(self, state: ScreenState, name: str) -> None:
         answer, error = self._details.get(ServiceQuery(name)), self._details.error
         details = answer or ServiceDetails(name)
+        self._may_have_sessions = answer is not None and answer.may_have_sessions
         self._routes.display = bool(details.routes) and self.size.width >= MIN_WIDTH_FOR_ROUTES
         width = self._facts.size.width
         routes = route_lines(
@@ -147,6 +179,32 @@ class ServiceView(View):
                 lines = log_lines(shown, query.contains, width, self.context.zone)
                 self._log.show(lines + outdated_lines(error, width))
 
+    def _paint_diagnostics(self) -> None:
+        self._details.get(None)
+        self._tails.get(None)
+        answer, error = self._answer.get(self._requested), self._answer.error
+        width = self._diagnostics.size.width
+        if (answer, error, width) != self._painted_answer:
+            self._painted_answer = (answer, error, width)
+            self._diagnostics.show(
+                pending_lines(error, width) if answer is None else diagnostic_lines(answer, width)
+            )
+
+    def _request(self, query: SnapshotQuery | SessionsQuery | None) -> None:
+        """Show a new answer to ``query`` in place of the other panels. None restores them."""
+        self._requested = query
+        self._answer.get(None)
+        self.set_class(query is not None, "-diagnostics")
+        self.invalidate()
+        if query is not None:
+            state = self.context.store.live
+            what = "processes" if isinstance(query, SnapshotQuery) else "sessions"
+            name, at = service_label(state, query.service), clock(state.at_ms, self.context.zone)
+            self._diagnostics.set_title(f"{clean(name)} {what}  (requested at {at})")
+            self._diagnostics.set_filter("")
+            self._diagnostics.select("")
+            self._diagnostics.focus()
+
     async def _read_log(self, query: LogQuery) -> LogTail:
         """Fetch the lines that are new since the last call, and return all lines so far."""
         source = (query, self.context.store.epoch)
@@ -173,7 +231,15 @@ class ServiceView(View):
         message.stop()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Offer either to pause or to follow the log, and no action in a replay."""
+        """Offer either to pause or to follow the log, and no action or live reading in a replay."""
+        is_open = self._requested is not None
+        if action == "close_diagnostics":
+            return is_open and not self._diagnostics.filter
+        if action in ("processes", "sessions"):
+            is_possible = action == "processes" or self._may_have_sessions
+            return is_possible and bool(self._list.chosen) and not is_replay(self)
+        if is_open:
+            return False
         if action in ("pause_log", "follow_log"):
             return (self._paused_tail is None) == (action == "pause_log")
         return action != "request_action" or not is_replay(self)
@@ -193,6 +259,19 @@ class ServiceView(View):
         self._paused_tail = None
         self._log.action_end(1)
         self.invalidate()
+
+    def action_processes(self) -> None:
+        """Read the selected service's processes now."""
+        self._request(SnapshotQuery(self._list.chosen))
+
+    def action_sessions(self) -> None:
+        """Fetch the selected database's sessions now."""
+        self._request(SessionsQuery(self._list.chosen))
+
+    def action_close_diagnostics(self) -> None:
+        """Return from the processes or the sessions to the other panels."""
+        self._request(None)
+        (self._log if self.has_class("-full-log") else self._list).focus()
 
     def action_request_action(self) -> None:
         """Let the operator choose one of the actions that are permitted for the selected service."""

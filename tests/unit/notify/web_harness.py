@@ -107,6 +107,8 @@ class ExampleEngine:
             queries.LogEntry(NOW_MS + it, "ERROR" if it % 9 == 0 else "INFO", f"GET /cart/{it}")
             for it in range(60)
         ]
+        self.diagnosed: list[queries.DiagnosticQuery] = []
+        self.diagnostics: queries.Diagnostics | queries.QueryFailed = queries.Diagnostics()
         self.commands: list[SignedCommand] = []
         self.hub: Hub | None = None
         self._running = AsyncExitStack()
@@ -147,11 +149,18 @@ class ExampleEngine:
                 queries.ReplicaDetails("api-2", "broken", "exited"),
             ),
             (finding,),
+            kind="postgres" if query.service == "postgresql" else "http",
         )
 
     async def log(self, query: queries.LogQuery) -> queries.LogPage:
         found = [it for it in self.lines if query.contains in it.text]
         return queries.LogPage(tuple(found[-query.limit :]))
+
+    async def diagnose(self, query: queries.DiagnosticQuery) -> queries.Diagnostics:
+        self.diagnosed.append(query)
+        if isinstance(self.diagnostics, queries.QueryFailed):
+            raise self.diagnostics
+        return self.diagnostics
 
     async def changes(self, query: queries.ChangesQuery) -> queries.ChangeList:
         return queries.ChangeList((CHANGE,) if query.service == CHANGE.service else ())
