@@ -158,7 +158,7 @@ class IncidentEndings:
     ) -> bool:
         """Check whether the services recovered, and now fail although the suspected cause is not back."""
         causes, known = causes_of(incident), self._recoveries.pop(incident.key, None)
-        if not causes or self._findings.keeps_open(incident):
+        if not causes:
             return False
         if known is None or known.at_ms < since_ms:
             is_quiet = self._has_recovered(
@@ -166,6 +166,11 @@ class IncidentEndings:
             )
             if is_quiet and not self.evidence.awaits_success(incident, now_ms):
                 self._recoveries[incident.key] = _Recovery(now_ms)
+            return False
+        # A site that is down again, like a failing probe, does not show which fault it has.
+        findings = self._findings.findings_of(incident)
+        is_only_traffic = bool(findings) and all(it.is_traffic for it in findings)
+        if self._findings.keeps_open(incident) and not is_only_traffic:
             return False
         if not known.is_superseded:
             if not are_healthy(self._window, causes, since_ms, now_ms, Leftovers(known.at_ms)):

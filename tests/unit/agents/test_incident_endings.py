@@ -4,14 +4,17 @@ import pytest
 
 from engine.checks.datastores.redis import MEMORY
 from engine.checks.model import FindingSeverity
+from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.types import FaultKind, ServiceName
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
-from tests.unit.agents.checked_site import CHECKS, PROXY, REDIS, WEB, Site
+from tests.unit.agents import test_ingress_suspects as ingress
+from tests.unit.agents.checked_site import CHECKS, PROXY, REDIS, WEB, WIKI, WORKER, Site
 
 OOM = ("ReplyError: OOM command not allowed when used memory > <text>.", "memory-limit")
 DENIED = ("Access denied for user <text>@<text> (using password: YES)", "credential-refused")
+DISK_FULL = ("No space left on device", "disk-full")
 
 
 def log(site: Site, line: tuple[str, str], seconds: int, service: ServiceName = WEB) -> None:
@@ -79,7 +82,7 @@ def after_logged_cause() -> Site:
 def test_a_fault_of_another_service_gets_its_own_incident_and_cause() -> None:
     site = after_logged_cause()
     site.probe_failure = status_reason(500)
-    log(site, ("No space left on device", "disk-full"), 35, PROXY)
+    log(site, DISK_FULL, 35, PROXY)
     assert [it.status.is_closed for it in site.incidents] == [True, False]
     assert site.cause.service == PROXY
 
@@ -91,3 +94,23 @@ def test_a_logged_cause_that_is_back_stays_in_its_incident(log_delay_s: int) -> 
     site.run(log_delay_s)
     fail(site, DENIED, 35)
     assert [it.status.is_closed for it in site.incidents] == [False]
+
+
+@pytest.mark.parametrize("is_same_fault", [False, True])
+def test_a_site_that_is_down_again_stays_in_its_incident_only_for_the_same_fault(
+    *, is_same_fault: bool
+) -> None:
+    site = ingress.chain()
+    ingress.fail(site, 500)
+    log(site, DENIED, 30, WIKI)
+    site.heal()
+    site.run(24)
+    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+
+    line, service = (DENIED, WIKI) if is_same_fault else (DISK_FULL, WORKER)
+    ingress.fail(site, 500)
+    log(site, line, 30, service)
+
+    closed = [it.status.is_closed for it in site.incidents]
+    assert closed == ([False] if is_same_fault else [True, False])
+    assert (site.cause.service, site.incidents[-1].status) == (service, IncidentStatus.HANDED_OVER)
