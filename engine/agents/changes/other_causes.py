@@ -14,6 +14,7 @@ from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
 from engine.symptoms.exits import KILLED, OUT_OF_MEMORY, last_exit
 from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
+from engine.symptoms.orchestrator_findings import blocks_requests, current_findings
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
@@ -106,6 +107,7 @@ def survey(
             (logged - _ANY_CHANGE_CAUSES) - explained or below - explained - {"workers-used-up"}
         )
         or any(_is_down(window, it, readings, now_ms) for it in neighbours)
+        or any(_is_cut_off(window, it, readings, now_ms) for it in needed)
         or any(fails_alike(window, it, service, now_ms) for it in controls)
         or any(
             window.bad_answers(it, readings.started_ms, now_ms)[1:]
@@ -205,6 +207,15 @@ def _is_down(
     if is_caller and window.dead_for(readings.service, now_ms, RECENT_MS)[0]:
         return False
     return is_away and (view is None or view.life.since_ms >= readings.started_ms - LEAD_MS)
+
+
+def _is_cut_off(
+    window: SlidingWindow, service: ServiceName, readings: ChangeReadings, now_ms: int
+) -> bool:
+    """Check whether a flaw that is newer than the deployment, such as a network policy, blocks ``service``."""
+    return blocks_requests(window, service, now_ms) and any(
+        it.since_ms > readings.settled_ms for it in current_findings(window, service, now_ms)
+    )
 
 
 def _is_starting(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

@@ -10,8 +10,9 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeKind, ChangeVerdict, FaultKind, RollBack
 from engine.summary.builder import suspects_of
+from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import ChangesObservation
-from tests.unit.agents.checked_site import PROXY, WEB
+from tests.unit.agents.checked_site import PROXY, REDIS, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 
 
@@ -20,7 +21,7 @@ class ClusterSite(DeployedSite):
 
     def __init__(self, tool=""):
         self.owner = ChangeOwner(tool=tool, name="shop") if tool else None
-        self.rollout = {}
+        self.rollout, self.workload = {}, WEB
         super().__init__()
 
     def begin_rollout(self, *problems):
@@ -52,7 +53,9 @@ class ClusterSite(DeployedSite):
 
     def _status(self):
         found = super()._status()
-        services = (replace(it, **self.rollout) if it.name == WEB else it for it in found.services)
+        services = (
+            replace(it, **self.rollout) if it.name == self.workload else it for it in found.services
+        )
         return replace(found, services=tuple(services))
 
     def _observe(self):
@@ -226,3 +229,23 @@ def test_an_unhealthy_template_is_rolled_back_before_the_grace_period_of_its_pod
     site.run(10)
 
     assert site.proposed() == {RollBack}
+
+
+@pytest.mark.parametrize("is_policy_newer", [False, True])
+def test_only_a_newer_policy_that_blocks_a_dependency_excuses_a_release(is_policy_newer):
+    site = ClusterSite("helm")
+    since_ms = site.now_ms + (4_000 if is_policy_newer else -4_000)
+    change = site.deploy()
+    site.run(4)
+    policy = OrchestratorFinding(
+        OrchestratorFindingKind.SHUTS_OUT, "NetworkPolicy closed", since_ms, serves=True
+    )
+    site.workload, site.rollout = REDIS, {"complaints": (policy,)}
+    site.traffic.respond, site.probe_failure = lambda *_: (500, 40), status_reason(500)
+
+    site.run(60, step_s=2)
+
+    assert (site.agreed(change).verdict is ChangeVerdict.UNHEALTHY) is not is_policy_newer
+    if is_policy_newer:
+        assert (site.cause.service, site.proposed()) == (REDIS, set())
+        assert site.incidents[0].status is IncidentStatus.HANDED_OVER
