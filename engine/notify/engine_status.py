@@ -192,6 +192,8 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the failure was there when the incident opened."""
     is_explained: bool = False
     """Whether the failure is left to another incident."""
+    recovered_ms: int = 0
+    """For a probe, when it last had passed for a while. A failure before that time has ended."""
 
 
 class StatedCause(msgspec.Struct, frozen=True):

@@ -211,6 +211,9 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         self, failure: Failure, trouble: OpenProblem, causes: CauseHistory, now_ms: int
     ) -> bool:
         known = self.reported.get(failure.text)
+        if known is not None and failure.recovered_ms > known.seen_ms:
+            # An incident has no user impact, and so no recovery of it, while others are open.
+            known.has_ended = True
         if known is not None and (failure.is_initial or not known.has_ended):
             known.seen_ms, known.has_ended = now_ms, False
             return False

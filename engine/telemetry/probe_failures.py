@@ -35,6 +35,8 @@ TLS_HANDSHAKE = "TLS handshake failed"
 PROBE, HEALTH_CHECK = "probe", "health check"
 CURRENT_MS = 90_000
 """How long a failure counts without a newer result. The engine itself checks once a minute."""
+RECOVERED_AFTER_MS = 20_000
+"""A check that passes for less time between two failures may only be intermittent."""
 RECENT_RESULTS = 4
 """A reason that occurs twice among this many results of a check is not chance."""
 
@@ -95,12 +97,15 @@ class _Results:
         self.reasons: deque[str] = deque(maxlen=RECENT_RESULTS)
         self.at_ms = self.since_ms = 0
         self.other_ms = -1
+        self.recovered_ms = 0
 
     def add(self, reason: str, at_ms: int) -> None:
         if not self.reasons:
             self.since_ms = at_ms
         elif reason != self.reasons[-1]:
             self.since_ms, self.other_ms = at_ms, self.at_ms
+        if not reason and at_ms - self.since_ms >= RECOVERED_AFTER_MS:
+            self.recovered_ms = at_ms
         self.reasons.append(reason)
         self.at_ms = at_ms
 
@@ -147,6 +152,10 @@ class CheckFailures:
     def other_result_ms(self, failure: CheckFailure) -> int:
         """Return when the check last passed or failed for another reason, or -1 if it never did."""
         return self._results[failure.check, failure.service].other_ms
+
+    def recovered_ms(self, failure: CheckFailure) -> int:
+        """Return when the check last had passed for ``RECOVERED_AFTER_MS`` in a row, or 0 if it never has."""
+        return self._results[failure.check, failure.service].recovered_ms
 
     def current(self, now_ms: int = 0, service: str | None = None) -> Iterator[CheckFailure]:
         """Yield the failures of probes and health checks that are still current, health checks first.

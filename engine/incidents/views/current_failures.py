@@ -161,6 +161,7 @@ def _checks(
                 and passes_on_probe_failure(window, it.service, now_ms)
             )
             or (it.reason in _EFFECTS_OF_WAIT and _waits(window, it.service, now_ms)),
+            recovered_ms=checks.recovered_ms(it) if it.check == PROBE else 0,
         )
 
 

@@ -193,6 +193,23 @@ def test_an_outage_that_returns_is_sent_until_it_flaps() -> None:
     assert sent == [True, True, True, False, False]
 
 
+@pytest.mark.parametrize(("passed_s", "is_sent"), [(5, False), (25, True)])
+def test_an_outage_that_returns_is_sent_although_the_incident_has_no_user_impact(
+    passed_s: int, is_sent: bool
+) -> None:
+    site = escalated(ERROR)
+    site.probe("", 1)
+    site.log(REFUSED, passed_s)
+    site.probe("", 1)
+    assert (site.news(), site.state()[0][0].well_since_ms) == ("", 0)
+    site.probe(ERROR, 1)
+    site.probe(ERROR, 1)
+
+    assert (ERROR in site.news()) is is_sent
+    site.probe(ERROR, 1)
+    assert site.news() == ""
+
+
 def test_a_health_check_that_starts_to_fail_is_sent() -> None:
     site = escalated()
     for answer in (HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.UNWELL):
