@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from msgspec.structs import replace
 
 from engine.checks import wording
-from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
+from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
@@ -57,6 +57,7 @@ _NOT_CRASHES = frozenset(
     for kind, it in FINDING_EXPLANATIONS.items()
     if not (it.is_symptom or it.restart_may_mend)
 )
+_FAILED_CALLS = frozenset({FaultKind.ERRORS, FaultKind.HANG, FaultKind.SLOW})
 _EXIT_PHRASES: dict[ExitKind | None, str] = {
     ExitKind.STOPPED: "{} [is|was] not running because it was stopped",
     ExitKind.NOT_RUNNING: "{} [is|was] not running",
@@ -122,6 +123,10 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
         phrase = "{} [is|was] unavailable"  # No container has exited.
     if phrase == FAULT_PHRASES[FaultKind.CRASH]:
         phrase = _EXIT_PHRASES.get(cause.exit_kind, phrase)
+    if cause.complaint_kind == OrchestratorFindingKind.SHUTS_OUT and cause.kind in _FAILED_CALLS:
+        phrase = FAULT_PHRASES[FaultKind.UNREACHABLE]  # No request arrives at the pods.
+    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.complaint:
+        phrase = "the new release of {} [fails|failed]"  # Pods that do not run return nothing.
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",

@@ -1,7 +1,9 @@
 """A headline names a bad release, admits an unknown cause, and does not contradict a recovery."""
 
+import pytest
 from msgspec.structs import replace
 
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.types import FaultKind
 from engine.summary.formatting import headline
@@ -18,6 +20,24 @@ def test_a_bad_release_is_named_with_its_version() -> None:
     )
 
     assert headline(summary) == "The new release of orders (1.2.0) returns errors (suspected)"
+
+
+@pytest.mark.parametrize(
+    ("kind", "finding", "text"),
+    [
+        (FaultKind.BAD_DEPLOY, OrchestratorFindingKind.ENDS, "The new release of orders fails: "),
+        (FaultKind.ERRORS, OrchestratorFindingKind.SHUTS_OUT, "Orders is unreachable: "),
+    ],
+)
+def test_pods_that_get_no_requests_are_not_said_to_return_errors(
+    kind: FaultKind, finding: OrchestratorFindingKind, text: str
+) -> None:
+    words = OrchestratorFinding(finding, "Deployment orders").in_words
+    cause = SuspectedCause(
+        "orders", kind, 950, is_sure=True, complaint=words, complaint_kind=finding.value
+    )
+
+    assert headline(replace(OPEN, suspects=(cause,))).startswith(text + words)
 
 
 def test_an_unknown_cause_is_stated() -> None:
