@@ -2,7 +2,6 @@
 
 import re
 
-from engine.checks.datastores.replication import REPLICATION
 from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.core.types import SignalId, SignalKind
 from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
@@ -28,9 +27,8 @@ def logs_only_replication(window: SlidingWindow, signal: SignalId, now_ms: int) 
     checks, service = window.checks, signal.service
     if signal.kind is not SignalKind.LOGS or not checks.has_run(PRIMARY_LOST.id, service, now_ms):
         return False
-    stopped = checks.emerging(REPLICATION.id, now_ms) | {
-        it.service for it in checks.current(now_ms) if it.check.id == REPLICATION.id
-    }
+    # The lines stay in the window after replication has resumed.
+    stopped = {it for it, ms in checks.replication_stopped_ms.items() if now_ms - ms <= RECENT_MS}
     is_stopped = service in stopped or any(
         service in ends and not stopped.isdisjoint(ends)
         for ends in ((it.caller, it.callee) for it in window.manifest.call)

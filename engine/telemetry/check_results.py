@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.datastores.redis import UNSAVED
+from engine.checks.datastores.replication import REPLICATION
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.host.disks import FULL
 from engine.checks.mapping.externals import UNRESPONSIVE
@@ -143,6 +144,8 @@ class CheckResults:
         """The muted findings that belong to no open incident."""
         self.space_freed_ms = 0
         """When a check last showed that a full filesystem has space again."""
+        self.replication_stopped_ms: dict[str, int] = {}
+        """By service, when a check last reported that its replication is behind or has stopped."""
         self.unsaved: dict[str, str] = {}
         """By service, what a restart would lose. The text is kept while the service does not respond."""
 
@@ -166,6 +169,8 @@ class CheckResults:
         current: dict[Digest, TrackedFinding] = {}
         for finding in report.findings[:MAX_FINDINGS]:
             is_known = not finding.service or manifest.spec(finding.service) is not None
+            if is_known and finding.check == REPLICATION.id:
+                self.replication_stopped_ms[finding.service] = at_ms
             if is_known and finding.severity > FindingSeverity.INFO:
                 tracked = self._track(finding, report, at_ms, manifest, before)
                 if _warning_triggers_action(tracked, manifest):

@@ -136,7 +136,12 @@ def test_only_the_retries_of_a_replica_are_left_to_the_checks():
     site.find(REPLICATION, DB, severity=FindingSeverity.INFO)
     site.run(1)
     assert is_left_after("FATAL: role <text> is not permitted to log in")
+    site.heal()
+    site.run(30, step_s=3)
+    assert is_left_after("FATAL: could not connect to the primary server")
     assert not is_left_after("PANIC: could not write to file")
+    site.run(63, step_s=3)
+    assert not is_left_after("FATAL: role <text> is not permitted to log in")
 
 
 def test_a_refused_login_on_a_primary_waits_briefly_for_the_check_of_its_replica():
