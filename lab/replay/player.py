@@ -114,7 +114,10 @@ class _Replay:
             it.id: VirtualAgent(it.id, machine, recording) for it in machine.genesis.agents
         }
         ledger.listeners += [it.on_entry for it in self._agents.values()]
-        recorded = list(dict.fromkeys(it.agent for it in recording.inputs))
+        # The journal of an agent that has moved to another machine ends before the start.
+        current = {it.agent for it in recording.inputs if it.at_ms >= recording.start_ms}
+        agents = list(dict.fromkeys(it.agent for it in recording.inputs))
+        recorded = [it for it in agents if it in current] or agents
         self._first = recorded[0]
         self._receivers = {it: [self._agents[it]] if it in self._agents else [] for it in recorded}
         # An agent on another machine has its journal there, and gets the first agent's inputs instead.
@@ -154,7 +157,7 @@ class _Replay:
     def _deliver(self) -> None:
         while self._deliveries and self._deliveries[0][0] <= self._now_ms:
             at_ms, agent, received = self._deliveries.popleft()
-            for receiver in self._receivers[agent]:
+            for receiver in self._receivers.get(agent, ()):
                 receiver.receive(received, at_ms)
             if agent == self._first:
                 self._engine.receive(received, at_ms)
