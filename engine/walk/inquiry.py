@@ -35,7 +35,7 @@ from engine.walk.suspects import blamed_file, newest_changes, suspected, unprove
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
 RESTARTING_S = 5
-_UNCONNECTED = (errno.ECONNREFUSED, errno.ETIMEDOUT)
+_CONNECTION_ERRORS = (errno.ECONNREFUSED, errno.ETIMEDOUT)
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 
 
@@ -116,7 +116,7 @@ class Inquiry:
         if not symptom.is_failing:
             return
         if tests_calls:
-            yield self._lost_remote(service, own)
+            yield self._unreachable_dependency(service, own)
         for cause in service.known_causes[:1]:
             self.steps.append(Step(f"{name}: {cause.check}", StepResult.FAILED))
             yield replace(cause, check="")
@@ -188,7 +188,9 @@ class Inquiry:
         callees = (it for it in self.listening_at(address) if it.is_running)
         return _unless_old(next(filter(None, (self.ask(it.name) for it in callees)), None))
 
-    def _lost_remote(self, service: WalkedService, errors: Sequence[LoggedError]) -> Cause | None:
+    def _unreachable_dependency(
+        self, service: WalkedService, errors: Sequence[LoggedError]
+    ) -> Cause | None:
         """Test the dependencies on other machines that errors name by a bare host name, or not at all."""
         remote = [it for it in service.calls if not is_local(it)]
         named = [
@@ -197,9 +199,9 @@ class Inquiry:
             for it in errors
             if at.host in it.line and names_address(it.line, at)
         ]
-        is_unconnected = any(it.number in _UNCONNECTED for it in errors)
-        is_unplaced = is_unconnected and not any(it.addresses for it in errors)
-        for address in list(dict.fromkeys(named or remote * is_unplaced))[:MAX_ADDRESSES]:
+        has_connection_error = any(it.number in _CONNECTION_ERRORS for it in errors)
+        tests_all = not named and has_connection_error and not any(it.addresses for it in errors)
+        for address in list(dict.fromkeys(remote if tests_all else named))[:MAX_ADDRESSES]:
             # A dependency that answers stays out of the walk, so that its old errors are no suspects.
             if self._system.connect(service.name, address) and self.connect(service.name, address):
                 return suspected(self.why_unreachable(service.name, address))
