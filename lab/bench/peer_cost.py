@@ -17,8 +17,11 @@ from lab.bench import peer_fleet
 from lab.bench.figure import Figure
 from lab.bench.peer_fleet import MONIT, NETDATA, PRODUCT, ToolCost
 
-CPU_TARGET, MEMORY_TARGET = 4.0, 5.0
-"""Targets for Incident Commander, as multiples of Netdata's use in the same run."""
+CPU_TARGET, LARGE_CPU_TARGET = 4.0, 8.0
+"""Targets for six and for ``LARGE_FLEET`` services, as multiples of Netdata's use in the same run."""
+MEMORY_TARGET_MB, WRITTEN_TARGET_MB = 300.0, 40.0
+"""Targets for six services. The second is per hour."""
+LARGE_FLEET = 60
 PROGRAMS = {NETDATA: "usr/sbin/netdata", MONIT: "usr/bin/monit"}
 PACKAGES = "netdata-core netdata-plugins-bash netdata-plugins-python netdata-web monit"
 LIBRARIES = "libjson-c5 libmnl0 libnetfilter-acct1 libuv1"
@@ -44,8 +47,12 @@ def bench(peers: Path, idle_s: float) -> list[Figure]:
     """
     if problem := missing_peers(peers):
         raise CommandError(problem)
-    result = run_isolated(peer_fleet.__name__, str(peers.resolve()), str(idle_s))
-    return figures(msgspec.json.decode(result, type=dict[str, ToolCost]))
+    arguments = (peer_fleet.__name__, str(peers.resolve()), str(idle_s))
+    small, large = (
+        msgspec.json.decode(run_isolated(*arguments, str(it)), type=dict[str, ToolCost])
+        for it in (len(peer_fleet.PORTS), LARGE_FLEET)
+    )
+    return [*figures(small), *figures(large, is_large=True)]
 
 
 def run_isolated(module: str, *arguments: str) -> bytes:
@@ -77,25 +84,28 @@ def run_isolated(module: str, *arguments: str) -> bytes:
         return (Path(directory) / peer_fleet.RESULT).read_bytes()
 
 
-def figures(costs: Mapping[str, ToolCost]) -> list[Figure]:
-    """Return the CPU and memory use of each tool, and Incident Commander's ratio to each peer."""
-    found = []
+def figures(costs: Mapping[str, ToolCost], *, is_large: bool = False) -> list[Figure]:
+    """Return the resource use of each tool, and Incident Commander's ratio to each peer."""
+    found, suffix = [], f", {LARGE_FLEET} services" if is_large else ""
     for name, cost in costs.items():
+        is_judged = name == PRODUCT and not is_large
+        memory_mb, written_mb = (MEMORY_TARGET_MB, WRITTEN_TARGET_MB) if is_judged else (0.0, 0.0)
         processes = {"processes": float(cost.processes)}
-        found.append(_figure(f"{name}: CPU, of one core", cost.cpu_percent, "%"))
-        found.append(_figure(f"{name}: memory (PSS)", cost.pss_mb, "MB", beside=processes))
+        found += [
+            _figure(f"{name}: CPU, of one core{suffix}", cost.cpu_percent, "%"),
+            _figure(f"{name}: memory (PSS){suffix}", cost.pss_mb, "MB", memory_mb, processes),
+            _figure(f"{name}: written{suffix}", cost.written_mb_per_hour, "MB/h", written_mb),
+        ]
     own = costs[PRODUCT]
-    for peer, (cpu_target, memory_target) in (
-        (NETDATA, (CPU_TARGET, MEMORY_TARGET)),
-        (MONIT, (0.0, 0.0)),
-    ):
+    for peer, cpu_target in ((NETDATA, LARGE_CPU_TARGET if is_large else CPU_TARGET), (MONIT, 0.0)):
         for what, ours, theirs, target in (
             ("CPU", own.cpu_percent, costs[peer].cpu_percent, cpu_target),
-            ("memory", own.pss_mb, costs[peer].pss_mb, memory_target),
+            ("memory", own.pss_mb, costs[peer].pss_mb, 0.0),
         ):
             # In a short run, a peer may use less than one clock tick.
             if theirs:
-                found.append(_figure(f"{what}, relative to {peer}", ours / theirs, "×", target))
+                name = f"{what}, relative to {peer}{suffix}"
+                found.append(_figure(name, ours / theirs, "×", target))
     return found
 
 

@@ -26,9 +26,10 @@ from engine.core.procfs.read import read_all_process_stats, ticks_per_second
 PRODUCT, NETDATA, MONIT = "Incident Commander", "Netdata", "Monit"
 PORTS = range(8101, 8107)
 START_TIMEOUT_S = 240.0
-SETTLE_S = 30.0
-"""Time between the start of the tools and the measurement. Netdata's unused plugins exit in it."""
+SETTLE_S = 120.0
+"""Time before the measurement, in which Incident Commander becomes idle and Netdata's unused plugins exit."""
 RESULT = "result.json"
+SYSTEM_INFO = "system-info.sh"
 _MAIN = (sys.executable, str(CODE_ROOT / "main.py"))
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 0x1
 _SERVICE = """\
@@ -53,6 +54,8 @@ class ToolCost(msgspec.Struct, frozen=True):
     """CPU time, including that of children that have exited, in percent of one core."""
     pss_mb: float
     processes: int
+    written_mb_per_hour: float = 0.0
+    """What the running processes sent to the storage layer (``write_bytes`` in proc(5))."""
 
 
 class NotRunning(Exception):
@@ -78,6 +81,7 @@ def process_tree(root: int) -> dict[int, float]:
 def measure(roots: Mapping[str, int], wait: Callable[[], object]) -> dict[str, ToolCost]:
     """Return the resource use of each process tree in ``roots`` while ``wait`` runs."""
     before = {name: sum(process_tree(pid).values()) for name, pid in roots.items()}
+    written = {it: _written_mb(it) for pid in roots.values() for it in process_tree(pid)}
     began = time.monotonic()
     wait()
     span_s = time.monotonic() - began
@@ -87,9 +91,20 @@ def measure(roots: Mapping[str, int], wait: Callable[[], object]) -> dict[str, T
             cpu_percent=100 * (sum(tree.values()) - before[name]) / span_s,
             pss_mb=sum(map(_pss_mb, tree)),
             processes=len(tree),
+            written_mb_per_hour=sum(max(0.0, _written_mb(it) - written.get(it, 0.0)) for it in tree)
+            * 3_600
+            / span_s,
         )
         for name, tree in trees.items()
     }
+
+
+def _written_mb(pid: int) -> float:
+    try:
+        lines = Path(f"/proc/{pid}/io").read_text().splitlines()
+    except (FileNotFoundError, ProcessLookupError):
+        return 0.0
+    return sum(int(it.split()[1]) for it in lines if it.startswith("write_bytes:")) / 2**20
 
 
 def _pss_mb(pid: int) -> float:
@@ -141,10 +156,10 @@ def _is_listening(port: int) -> bool:
         return it.connect_ex(("127.0.0.1", port)) == 0
 
 
-def start_fleet(directory: Path) -> subprocess.Popen[bytes]:
-    """Start six HTTP services under supervisord, and wait until they listen."""
-    commands = {f"web{port}": service_command(port) for port in PORTS}
-    return start_services(directory, commands, PORTS)
+def start_fleet(directory: Path, ports: Sequence[int] = PORTS) -> subprocess.Popen[bytes]:
+    """Start an HTTP service for each port under supervisord, and wait until they listen."""
+    commands = {f"web{port}": service_command(port) for port in ports}
+    return start_services(directory, commands, ports)
 
 
 def service_command(port: int, host: str = "127.0.0.1") -> str:
@@ -189,6 +204,20 @@ def _libraries(peers: Path) -> str:
     return ":".join(map(str, peers.glob("usr/lib/*-linux-gnu*")))
 
 
+def netdata_plugins(directory: Path, peers: Path) -> Path:
+    """Link Netdata's plugins into ``directory``, with an empty script for ``system-info.sh``.
+
+    Netdata runs that script at every start, and it queries the cloud metadata address.
+    """
+    directory.mkdir()
+    for plugin in (peers / "usr/lib/netdata/plugins.d").iterdir():
+        if plugin.name != SYSTEM_INFO:
+            (directory / plugin.name).symlink_to(plugin)
+    (directory / SYSTEM_INFO).write_text("#!/bin/sh\n")
+    (directory / SYSTEM_INFO).chmod(0o755)
+    return directory
+
+
 def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
     """Start Netdata without its cloud connection and usage statistics."""
     home = directory / "netdata"
@@ -204,7 +233,7 @@ def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
         "[plugins]\ncgroups = no\n"
         f"[directories]\n{own}registry = {home}\nweb = {peers}/usr/share/netdata/web\n"
         f"stock config = {peers}/usr/lib/netdata/conf.d\n"
-        f"plugins = {peers}/usr/lib/netdata/plugins.d\n"
+        f"plugins = {netdata_plugins(home / 'plugins.d', peers)}\n"
     )
     argv = (peers / "usr/sbin/netdata", "-D", "-c", home / "netdata.conf")
     netdata = _start(NETDATA, argv, LD_LIBRARY_PATH=_libraries(peers), DISABLE_TELEMETRY="1")
@@ -212,13 +241,13 @@ def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
     return netdata
 
 
-def _start_monit(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
+def _start_monit(directory: Path, peers: Path, ports: Sequence[int]) -> subprocess.Popen[bytes]:
     """Start Monit, which checks the host and the health URL of each service every 5 s."""
     files = "".join(f"set {it}file {directory}/monit.{it}\n" for it in ("pid", "id", "state"))
     services = "".join(
         f"check host web{port} with address 127.0.0.1\n"
         f'  if failed port {port} protocol http request "/health" then alert\n'
-        for port in PORTS
+        for port in ports
     )
     control = directory / "monitrc"
     control.write_text(
@@ -230,18 +259,21 @@ def _start_monit(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
     return _start(MONIT, argv, LD_LIBRARY_PATH=_libraries(peers))
 
 
-def compare(directory: Path, peers: Path, idle_s: float) -> dict[str, ToolCost]:
+def compare(
+    directory: Path, peers: Path, idle_s: float, services: int = len(PORTS)
+) -> dict[str, ToolCost]:
     """Start the fleet and the three tools, and return the resource use of each tool over ``idle_s``.
 
     Raises:
         NotRunning: The fleet or a tool did not start, or exited before the end.
     """
-    fleet = start_fleet(directory)
+    ports = range(PORTS.start, PORTS.start + services)
+    fleet = start_fleet(directory, ports)
     # The peers start after discovery, so that they are not taken for services of the fleet.
     tools = {
         PRODUCT: start_product(directory),
         NETDATA: _start_netdata(directory, peers),
-        MONIT: _start_monit(directory, peers),
+        MONIT: _start_monit(directory, peers, ports),
     }
     time.sleep(SETTLE_S)
     costs = measure({name: it.pid for name, it in tools.items()}, lambda: time.sleep(idle_s))
@@ -251,13 +283,13 @@ def compare(directory: Path, peers: Path, idle_s: float) -> dict[str, ToolCost]:
 
 
 def main() -> None:
-    """Measure with the arguments DIRECTORY PEERS SECONDS, and write the result into DIRECTORY."""
+    """Measure with the arguments DIRECTORY PEERS SECONDS [SERVICES], and write the result into DIRECTORY."""
     if os.getpid() != 1:
         sys.exit("this module must run in its own namespaces. Use: lab bench peers")
     directory, peers = Path(sys.argv[1]), Path(sys.argv[2])
     isolate(directory)
     try:
-        costs = compare(directory, peers, float(sys.argv[3]))
+        costs = compare(directory, peers, float(sys.argv[3]), *map(int, sys.argv[4:5]))
     except NotRunning as error:
         sys.exit(str(error))
     (directory / RESULT).write_bytes(msgspec.json.encode(costs))

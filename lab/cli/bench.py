@@ -57,7 +57,7 @@ ABLATION = "worth"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
     "loop": "two minutes",
-    "peers": "two minutes",
+    "peers": "six minutes",
     "consensus": "three minutes",
     "stream": "five minutes",
     "senses": "one minute",
@@ -77,7 +77,7 @@ DURATIONS = {
 """Approximate duration of each benchmark on two cores."""
 METHOD_NOTES = {
     "loop": "CPU time and memory of every process, as reported by the kernel.",
-    "peers": "CPU time and memory of all processes of each tool, side by side on six idle services.",
+    "peers": "All processes of each tool, side by side on 6 and on 60 idle services.",
     "consensus": (
         "CPU time; interleaved rounds, medians. In process: no disk, no network. Over NATS: "
         "five replicas in one process, every vote log synced with fdatasync."

@@ -8,7 +8,7 @@ import pytest
 
 from engine.cli import CommandError
 from lab.bench import peer_cost
-from lab.bench.peer_fleet import MONIT, NETDATA, PRODUCT, ToolCost, process_tree
+from lab.bench.peer_fleet import MONIT, NETDATA, PRODUCT, ToolCost, netdata_plugins, process_tree
 
 TOOL = """
 import subprocess, sys
@@ -29,16 +29,31 @@ def test_a_tool_is_charged_for_its_running_and_its_exited_children() -> None:
     assert sum(tree.values()) >= 0.27
 
 
-def test_only_the_ratios_to_netdata_have_targets() -> None:
+def test_the_cpu_target_is_a_ratio_to_netdata_that_depends_on_the_size_of_the_fleet() -> None:
     costs = {
-        PRODUCT: ToolCost(6.0, 200.0, 9),
+        PRODUCT: ToolCost(6.0, 200.0, 9, 50.0),
         NETDATA: ToolCost(1.0, 50.0, 5),
         MONIT: ToolCost(0.0, 2.0, 1),
     }
 
     judged = [(it.value, it.holds) for it in peer_cost.figures(costs) if it.aim]
 
-    assert judged == [(6.0, False), (4.0, True)]
+    large = [(it.value, it.holds) for it in peer_cost.figures(costs, is_large=True) if it.aim]
+
+    assert judged == [(200.0, True), (50.0, False), (6.0, False)]
+    assert large == [(6.0, True)]
+
+
+def test_netdata_gets_its_plugins_but_not_the_script_that_queries_cloud_metadata(tmp_path):
+    stock = tmp_path / "usr/lib/netdata/plugins.d"
+    stock.mkdir(parents=True)
+    (stock / "apps.plugin").write_text("a plugin")
+    (stock / "system-info.sh").write_text("#!/bin/sh\necho queried")
+
+    plugins = netdata_plugins(tmp_path / "plugins", tmp_path)
+
+    assert (plugins / "apps.plugin").read_text() == "a plugin"
+    assert subprocess.check_output([plugins / "system-info.sh"]) == b""
 
 
 def test_a_missing_peer_is_named_with_the_command_that_gets_it(tmp_path: Path) -> None:
