@@ -23,11 +23,13 @@ from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.types import Digest
 
 TICK_S = 1.0
 """How often the runner checks whether a reading is due or a service's processes have changed."""
+IDLE_INTERVAL_S = 11.0
+"""Minimum time between readings in an idle process. A restart or a symptom ends the wait."""
 ROUND_S = 2.0
 """Readings that begin together and end within this time are compared as one."""
 TIME_LIMIT_S = 20.0
@@ -97,9 +99,7 @@ class ChangeRecorder:
                 except Exception:
                     # This process also executes fixes and freezes, so a fault here must not end it.
                     log.exception("changes_not_recorded")
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(until_next_tick_s(TICK_S)):
-                        await self._wake.wait()
+                await current_scheduler().wait(self._wake, TICK_S)
         finally:
             measuring.cancel()
             for run in self._runs:
@@ -195,6 +195,8 @@ class ChangeRecorder:
             )
         if report != self.report or not report.at_ms:
             self.report = replace(report, at_ms=self._clock.unix_ms())
+            if is_changed:  # Further steps of the same deployment may follow.
+                current_scheduler().keep_active()
             self.on_change()
 
     async def _read_after_revert(self, service: str) -> None:
@@ -217,6 +219,8 @@ class ChangeRecorder:
         self._follow_services()
         now_s = asyncio.get_running_loop().time()
         due = [it for it in self._runs if it.task is None and it.due_s <= now_s]
+        if current_scheduler().is_idle:
+            due = [it for it in due if not it.due_s or now_s - it.started_s >= IDLE_INTERVAL_S]
         if due:
             context = CheckContext(
                 now_ms=self._clock.unix_ms(), services=self._services, deep=self.is_deep()
@@ -273,7 +277,7 @@ class ChangeRecorder:
     async def _measure(self) -> None:
         failure = ""
         while self._meter is not None:
-            await asyncio.sleep(until_next_tick_s(METER_INTERVAL_S))
+            await next_tick(METER_INTERVAL_S)
             if not self.report.at_ms:
                 continue
             context = CheckContext(now_ms=self._clock.unix_ms(), services=self._services)

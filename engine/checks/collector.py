@@ -134,6 +134,8 @@ class Collector(ABC):
     """The only service that this collector reads, if there is one."""
     interval_s: float = 10.0
     """Time between runs while everything is healthy."""
+    idle_interval_s: float = 0.0
+    """Time between runs while the whole process is idle, if that may be longer."""
     deep_interval_s: float = 2.0
     """Time between runs while something is wrong."""
     timeout_s: float = 10.0

@@ -1,6 +1,7 @@
 """Runs collectors in threads, on a schedule and with time limits."""
 
 import asyncio
+import math
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 
@@ -18,6 +19,7 @@ from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
 
@@ -97,6 +99,7 @@ class CheckScheduler:
 
     def deepen(self) -> None:
         """Collect more often and in more detail for the next ``DEEP_FOR_S``, starting now."""
+        current_scheduler().keep_active(DEEP_FOR_S)
         if not self.is_deep:
             self.request_probes()
             self._deepened.set()
@@ -114,7 +117,7 @@ class CheckScheduler:
                         known = started
                         for collector in await self._add_collectors(services):
                             tasks.create_task(self._repeat(collector))
-                    await asyncio.sleep(RESCAN_INTERVAL_S)
+                    await next_tick(RESCAN_INTERVAL_S)
         finally:
             self._close()
 
@@ -174,17 +177,26 @@ class CheckScheduler:
             await self._collect(collector, once=False)
             if collector.runs_first:
                 self._has_first_run.set()
-            deepened, ended_s = self._deepened, self._monotonic_s()
-            if not self.is_deep:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(collector.interval_s):
-                        await deepened.wait()
-            shortest_s = min(collector.deep_interval_s, collector.interval_s)
-            await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
+            await self._wait_until_due(collector)
         del self._collectors[collector.name]
         self._builder.remove(collector)
         with suppress(Exception):
             collector.close()
+
+    async def _wait_until_due(self, collector: Collector) -> None:
+        """Wait for the collector's interval. An idle process rounds it up to its own ticks."""
+        scheduler, ended_s = current_scheduler(), self._monotonic_s()
+        if scheduler.is_idle:
+            ticks = math.ceil(max(collector.interval_s, collector.idle_interval_s) / IDLE_TICK_S)
+            await scheduler.rest(0.0, ticks * IDLE_TICK_S)
+            if scheduler.is_idle:
+                return
+        if not self.is_deep:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(ended_s + collector.interval_s - self._monotonic_s()):
+                    await self._deepened.wait()
+        shortest_s = min(collector.deep_interval_s, collector.interval_s)
+        await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
 
     async def _collect(self, collector: Collector, *, once: bool) -> None:
         """Run ``collector`` once and record its result. A scheduled run that times out continues in its thread."""

@@ -10,6 +10,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import next_tick
 
 POLL_INTERVAL_S = 2.0
 
@@ -31,7 +32,7 @@ async def watch_settings(
     """
     seen = (0, 0)  # Force a first check: the settings may have changed since they were read.
     while known() is not None:
-        await asyncio.sleep(POLL_INTERVAL_S)
+        await next_tick(POLL_INTERVAL_S)
         stamp = _stamp(paths)
         if stamp == seen:
             continue

@@ -78,10 +78,10 @@ class CatchUp:
 
     # --- sending ----------------------------------------------------------------------------------
 
-    def tick(self) -> None:
+    def tick(self, *, is_idle: bool = False) -> None:
         """Broadcast this replica's status if it is due, and fetch missing entries."""
         self._answered.clear()
-        self._say()
+        self._say(is_idle=is_idle)
         s = self._state
         ahead = [] if s.quarantine.is_violated else self._ahead()
         if not ahead:
@@ -94,7 +94,7 @@ class CatchUp:
             self._asked += 1
             self._fetch(ahead[self._asked % len(ahead)])
 
-    def _say(self) -> None:
+    def _say(self, *, is_idle: bool) -> None:
         s = self._state
         silent = None if self._said_ms is None else s.now_ms - self._said_ms
         if silent is not None and silent < min(s.settings.status_ms, s.settings.idle_status_ms):
@@ -103,7 +103,8 @@ class CatchUp:
         news = (s.view, s.entered, s.executed, stable)
         waits = s.is_at_end or s.oldest_work_ms() is not None
         busy = news != self._said or not s.entered or waits
-        pause = s.settings.status_ms if busy else s.settings.idle_status_ms
+        # An idle process ticks only once in the interval, and that tick may be slightly early.
+        pause = s.settings.status_ms if busy else s.settings.idle_status_ms // (1 + is_idle)
         if silent is not None and silent < pause:
             return
         self._said, self._said_ms = news, s.now_ms

@@ -37,6 +37,8 @@ class Tick(Value, frozen=True):
     """The current monotonic time. Ticks are a replica's only source of time."""
 
     now_ms: int
+    is_idle: bool = False
+    """Whether the process slept on purpose since the last tick, because the replica had no work."""
 
 
 Event = Receive | Submit | Tick

@@ -267,7 +267,7 @@ class Replica:
             if type(event) is Submit:
                 self._submit(event.submission)
             elif type(event) is Tick:
-                self._tick(event.now_ms)
+                self._tick(event)
             self._follow_up()
         s = self._state  # The state object is replaced when an epoch begins.
         out, s.out = s.out, []
@@ -353,7 +353,7 @@ class Replica:
         """
         self._halt()
         if isinstance(event, Tick):
-            self._pass_time(event.now_ms)
+            self._pass_time(event)
             self._catch_up.tick()
             self._say_farewell()
         elif isinstance(event, Receive):
@@ -369,20 +369,23 @@ class Replica:
             self._farewell_ms = s.now_ms + s.settings.idle_status_ms
             s.broadcast(StableCheckpointPacket(s.checkpoints.stable))
 
-    def _pass_time(self, now_ms: int) -> None:
-        s = self._state
+    def _pass_time(self, tick: Tick) -> None:
+        s, now_ms = self._state, tick.now_ms
         if self._ticked_ms is None:
             self._ticked_ms = now_ms
         passed = max(0, now_ms - self._ticked_ms)
         self._ticked_ms = now_ms
-        s.now_ms += min(passed, s.settings.longest_tick_ms)
+        was_idle = tick.is_idle and not self.busy
+        s.now_ms += min(
+            passed, s.settings.idle_status_ms if was_idle else s.settings.longest_tick_ms
+        )
 
-    def _tick(self, now_ms: int) -> None:
-        self._pass_time(now_ms)
+    def _tick(self, tick: Tick) -> None:
+        self._pass_time(tick)
         self._ordering.relay()
         self._ordering.resend()
         self._succession.tick()
-        self._catch_up.tick()
+        self._catch_up.tick(is_idle=tick.is_idle)
 
     def _submit(self, submission: bytes) -> None:
         try:

@@ -51,12 +51,14 @@ from engine.core.clock import Clock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus, EntryStore
 from engine.core.process.disk_space import DiskSpaceGuard
+from engine.core.process.scheduler import current_scheduler
 from engine.core.signing import Signer, Verifier
 from engine.core.types import AgentId, LedgerEntry, TraceEvent
 
 BUSY_TICK_S = 0.05
 IDLE_TICK_S = 0.2
-"""Five ticks a second cost almost nothing, and the timeouts are several times as long."""
+"""Interval without pending work, until the whole process is idle. The timeouts are several times as long."""
+ACTIVE_AFTER_WORK_S = 2.0
 EPOCH_ANNOUNCE_INTERVAL_S = 1.0
 """Interval between announcements of the current epoch to clients. The first epoch is not announced."""
 MESSAGES_PER_ROUND = 16
@@ -247,19 +249,33 @@ class ReplicaRuntime:
             await self._subscribe()
             await self._carry_out(self._tick())
             ticked_ns = self._clock.monotonic_ns()
+            scheduler = current_scheduler()
             while True:
+                if self._replica.busy or not self._replica.ready:
+                    scheduler.keep_active(ACTIVE_AFTER_WORK_S)
+                if scheduler.is_idle and not self._inbox:
+                    self._awake.clear()
+                    await scheduler.wait(self._awake, IDLE_TICK_S)
+                    # The time passes before any message is processed, so no timeout includes it.
+                    await self._periodic_work(is_idle=True)
+                    ticked_ns = self._clock.monotonic_ns()
+                    await self._round()
+                    continue
                 pause = BUSY_TICK_S if self._replica.busy else IDLE_TICK_S
                 due_s = pause - (self._clock.monotonic_ns() - ticked_ns) / 1e9
                 if due_s <= 0:
-                    await self._carry_out(self._tick())
-                    await self._tell_of_epoch()
-                    await self._hear_newcomers()
+                    await self._periodic_work(is_idle=False)
                     ticked_ns = self._clock.monotonic_ns()
                 elif not self._inbox:
                     await self._sleep(due_s)
                 await self._round()
         finally:
             self._votes.close()
+
+    async def _periodic_work(self, *, is_idle: bool) -> None:
+        await self._carry_out(self._tick(is_idle=is_idle))
+        await self._tell_of_epoch()
+        await self._hear_newcomers()
 
     async def _sleep(self, seconds: float) -> None:
         # Use a timer and an event. A timeout's cancellation would cost more than handling the
@@ -297,9 +313,9 @@ class ReplicaRuntime:
         if self._inbox.put(source, payload, self._clock.monotonic_ns()):
             self._awake.set()
 
-    def _tick(self) -> Sequence[Effect]:
+    def _tick(self, *, is_idle: bool = False) -> Sequence[Effect]:
         self._server.tick()
-        return self._replica.step(Tick(self._clock.monotonic_ns() // 1_000_000))
+        return self._replica.step(Tick(self._clock.monotonic_ns() // 1_000_000, is_idle))
 
     async def _tell_of_epoch(self) -> None:
         """Periodically announce the current epoch configuration to clients."""

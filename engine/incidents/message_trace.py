@@ -17,7 +17,9 @@ from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.core.types import AgentId, AuthorId, TraceEvent
 
 MAX_STORED_EVENTS = 200_000
-"""Maximum number of stored events. About 20 MB: an hour of an idle swarm, or a few hundred incidents."""
+"""Maximum number of stored events. About 20 MB: a few hundred incidents."""
+HEARTBEAT = "status"
+"""The kind of message that is only shown live. Storing it would cause most of the idle writes."""
 MAX_RECENT = 2_000
 """Number of recent events kept in memory for the UI."""
 MAX_TEXT_LENGTH = 80
@@ -58,12 +60,14 @@ class MessageTrace:
         """
         bounded = [_bounded(event) for event in events]
         self.recent.extend(bounded)
+        rows = [msgspec.structs.astuple(it) for it in bounded if it.refused or it.kind != HEARTBEAT]
         try:
-            self._insert([msgspec.structs.astuple(event) for event in bounded])
+            if rows:
+                self._insert(rows)
         except sqlite3.OperationalError:
-            self._lose(len(bounded))
+            self._lose(len(rows))
         except sqlite3.DatabaseError:
-            self._lose(len(bounded))
+            self._lose(len(rows))
             self._db = recreate_database(self._db, self._path, _SCHEMA)
         return bounded
 

@@ -26,8 +26,10 @@ from engine.stream.state import ScreenState
 from engine.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
 
 RECORD_INTERVAL_MS = 1_000
+IDLE_RECORD_INTERVAL_MS = 10_000
+"""Interval while nothing is wrong and nobody is looking."""
 MAX_RECENT_RECORDS = 7_200
-"""Number of recent records kept: two hours, about 6 MB."""
+"""Number of recent records kept: at least two hours, about 6 MB."""
 MAX_INCIDENT_RECORDS = 7_200
 """Number of older records kept because an incident was open: another two hours, about 50 incidents."""
 CONTEXT_RECORDS = 30
@@ -75,7 +77,7 @@ class StateHistory:
         """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
         self._path = path
         self._db = open_or_recreate_database(path, _SCHEMA)
-        self._kept_ms = -RECORD_INTERVAL_MS
+        self._kept_ms = -IDLE_RECORD_INTERVAL_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
         """Number of records that could not be stored."""
@@ -86,10 +88,10 @@ class StateHistory:
             )
         }
 
-    def see(self, state: ScreenState, now_ns: int) -> None:
+    def see(self, state: ScreenState, now_ns: int, *, is_idle: bool = False) -> None:
         """Store a snapshot of the UI ``state``, at most once a second, without the ledger's data."""
         now_ms = now_ns // 1_000_000
-        if now_ms - self._kept_ms < RECORD_INTERVAL_MS:
+        if now_ms - self._kept_ms < (IDLE_RECORD_INTERVAL_MS if is_idle else RECORD_INTERVAL_MS):
             return
         self._kept_ms = now_ms
         try:

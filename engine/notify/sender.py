@@ -13,6 +13,7 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.process.scheduler import next_tick
 from engine.notify.channel import PERMANENT_ERROR_RETRY_S, Channel, DeliveryError, Notification
 from engine.notify.delivery import (
     DeliveredState,
@@ -127,7 +128,7 @@ class Sender:
         """Send due deliveries until cancelled."""
         while True:
             sent = await self.send_next()
-            await asyncio.sleep(self._gap_s if sent else POLL_INTERVAL_S)
+            await (asyncio.sleep(self._gap_s) if sent else next_tick(POLL_INTERVAL_S))
 
     async def send_next(self) -> bool:
         """Send the most urgent due delivery. Return False if none is due or it failed."""

@@ -34,6 +34,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import init_locked_process
 from engine.core.process.release import release_running
+from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import Operation
@@ -106,6 +107,8 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     evidence, changes = EvidenceRecorder(paths.actuator, clock), ChangeSender()
     monitor = MachineMonitor(paths, clock, evidence)
     discovery = WorkloadDiscovery(monitor, paths.actuator / "discovery.json")
+    if paths.settings.exists():  # The demo's agents expect a status every second.
+        current_scheduler().allow_idle()
     async with aclosing(monitor):
         while True:
             fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
@@ -158,7 +161,7 @@ async def _follow_stored_epochs(paths: DataPaths, submitter: Submitter) -> None:
                 seen_ns = changed_ns
                 for proof in read_unverified_epoch_proofs(paths.charters)[-1:]:
                     submitter.follow(proof)
-        await asyncio.sleep(EPOCH_POLL_INTERVAL_S)
+        await next_tick(EPOCH_POLL_INTERVAL_S)
 
 
 @asynccontextmanager
@@ -242,6 +245,7 @@ async def execute_requests(
     queued: set[bytes] = set()
 
     def take(_subject: str, payload: bytes) -> None:
+        current_scheduler().keep_active()
         if payload in queued:
             return  # Each agent resends its request until the outcome is reported.
         if orders.full():

@@ -46,7 +46,7 @@ from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import Scheduler, current_scheduler, next_tick
 from engine.core.process.until import run_until_event
 from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Signer, Ed25519Verifier, Signer
@@ -81,10 +81,12 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 PLAN_INTERVAL_S = 0.25
 """Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""
-AFTER_TELEMETRY_S = 0.0002
-"""Offset that puts a planner step after the intake of telemetry on the same tick."""
+ACTIVE_MARGIN_S = 2.0
+"""How long the process stays active after the planner's schedule has ceased to be busy."""
 REMIND_EVERY_S = 1.0
 """Interval for resending a request on which the actuator has not reported."""
+IDLE_REMIND_EVERY_S = 60.0
+"""An idle agent has no open incident, and so no request."""
 REPORT_EVERY_S = 1.0
 INBOX_DELAY_S = 1.0
 """Time that the engine gets to copy the tokens of new settings to an isolated agent."""
@@ -128,6 +130,7 @@ class Agent:
         self._trace: deque[TraceEvent] = deque(maxlen=MAX_TRACE)
         self._trace_dropped = 0
         self._awake = asyncio.Event()
+        self._has_new_entry = asyncio.Event()
         self._another_fleet = asyncio.Event()
         self._saying: set[asyncio.Task[int]] = set()
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
@@ -197,8 +200,14 @@ class Agent:
         self._place = [member.id for member in genesis.agents].index(agent)
         self._n = genesis.n
 
+    @property
+    def _scheduler(self) -> Scheduler:
+        return current_scheduler()
+
     async def run(self) -> None:
         """Run the agent until cancelled."""
+        if self._settings is not None:  # The demo's sources deliver every second.
+            self._scheduler.allow_idle()
         try:
             async with asyncio.TaskGroup() as tasks:
                 for name, work in {
@@ -242,12 +251,14 @@ class Agent:
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
         self._schedule.wake(self._now().monotonic_ms)
+        self._scheduler.keep_active(ACTIVE_MARGIN_S)
         self._awake.set()
         return self._council.proven
 
     def _stored(self, _entry: LedgerEntry) -> None:
         """Save any state snapshot that a quorum has signed, now that the ledger entry is on disk."""
         self._snapshots.settle()
+        self._has_new_entry.set()
 
     def _enter_epoch(self, constitution: Genesis) -> None:
         """Switch to the members and keys in ``constitution``, the configuration of a new epoch."""
@@ -363,6 +374,10 @@ class Agent:
         self._journal.add(now.unix_ms, self._maps.without_repeat(seen))
         self._window.add(seen)
         self._schedule.see(seen, now.monotonic_ms)
+        if self._schedule.is_busy(now.monotonic_ms):
+            self._scheduler.keep_active(ACTIVE_MARGIN_S)
+        elif self._schedule.has_news and self._scheduler.is_idle:
+            self._scheduler.call_at_tick(PLAN_INTERVAL_S, self._awake.set)
 
     def _remember(self, record: RawRecord) -> None:
         self._journal.add(self._clock.unix_ms(), record)
@@ -374,14 +389,9 @@ class Agent:
 
     async def _think(self) -> None:
         while True:
-            # A timer is cheaper than a timeout, which cancels the task.
-            pause_s = until_next_tick_s(PLAN_INTERVAL_S) + AFTER_TELEMETRY_S
-            timer = asyncio.get_running_loop().call_later(pause_s, self._awake.set)
-            try:
-                await self._awake.wait()
-            finally:
-                timer.cancel()
-            self._awake.clear()
+            idle_s = self._schedule.interval_ms(self._now().monotonic_ms) / 1_000
+            await self._scheduler.wait(self._awake, PLAN_INTERVAL_S, idle_s)
+            await asyncio.sleep(0)  # The intake of telemetry on the same tick goes first.
             self._has_caught_up |= self._runtime.ready
             if not self._in_office or not self._runtime.remembers:
                 continue
@@ -389,6 +399,9 @@ class Agent:
             self._say_accusations()
             if self._council.open_incidents:
                 self._schedule.wake(now.monotonic_ms, ATTENTION_MS)
+                self._scheduler.keep_active()
+            elif self._schedule.is_busy(now.monotonic_ms):
+                self._scheduler.keep_active(ACTIVE_MARGIN_S)
             if not self._schedule.take_turn(now.monotonic_ms):
                 continue
             self._sum_up()
@@ -438,11 +451,7 @@ class Agent:
                 cleared = tuple(self._council.clearances.get(incident.key, {}).values())
                 request = ActionRequest(certificate, orders, proof, cleared or msgspec.UNSET)
                 await self._bus.publish(f"certificate.{self._id}", encode(request))
-            try:
-                async with asyncio.timeout(until_next_tick_s(REMIND_EVERY_S)):
-                    await self._runtime.executed_more()
-            except TimeoutError:
-                pass
+            await self._scheduler.wait(self._has_new_entry, REMIND_EVERY_S, IDLE_REMIND_EVERY_S)
 
     async def _report(self) -> None:
         told_ms = 0
@@ -473,11 +482,11 @@ class Agent:
                 told = as_user
                 for it in as_user:
                     await self._bus.publish(f"status.{self._id}", encode(it))
-            await asyncio.sleep(until_next_tick_s(REPORT_EVERY_S))
+            await next_tick(REPORT_EVERY_S)
 
     async def _send_trace(self) -> None:
         while True:
-            await asyncio.sleep(until_next_tick_s(TRACE_EVERY_S))
+            await next_tick(TRACE_EVERY_S)
             if self._trace:
                 events = tuple(self._trace)
                 self._trace.clear()

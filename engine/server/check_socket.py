@@ -17,6 +17,7 @@ from engine.checks.settings import ChecksConfig
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import current_scheduler
 from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
 from engine.remediation.resources.bindings import on_this_machine
 from engine.telemetry.samples import ChecksObservation, Observation
@@ -57,13 +58,10 @@ def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncCo
 
     async def send(writer: asyncio.StreamWriter, changed: asyncio.Event) -> None:
         while True:
-            changed.clear()
             writer.write(msgspec.json.encode(scheduler.report) + b"\n")
             async with asyncio.timeout(CLIENT_TIMEOUT_S):
                 await writer.drain()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(REPORT_INTERVAL_S):
-                    await changed.wait()
+            await current_scheduler().wait(changed, REPORT_INTERVAL_S)
 
     async def listen(reader: asyncio.StreamReader) -> None:
         while request := await reader.read(4_096):

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterable
 from pathlib import Path
 
+from engine.core.process.scheduler import next_tick
 from engine.incidents.git_changes import commits_between
 from engine.summary.model import CommitRange, IncidentSummary
 
@@ -42,4 +43,4 @@ class CommitLookup:
                 if known is None or (known[0].why_not and now_s - known[1] > RETRY_AFTER_S):
                     found = await asyncio.to_thread(commits_between, self._repository, *asked)
                     self._known[asked] = found, now_s
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 import structlog
 from msgspec.structs import replace
 
+from engine.agents.planning_schedule import PlanningSchedule
 from engine.config.loader import (
     EngineSettings,
     demo_settings_of,
@@ -51,8 +52,8 @@ from engine.core.net.certificates import first_certificate, own_certificate, rea
 from engine.core.paths import DataPaths
 from engine.core.process.disk_space import RetriedWrites
 from engine.core.process.garbage_collection import reduce_gc_frequency
+from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.process.supervisor import Supervisor
-from engine.core.process.ticks import until_next_tick_s
 from engine.core.process.until import run_until_event
 from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Verifier
@@ -137,6 +138,8 @@ if TYPE_CHECKING:
 
 SHOW_EVERY_S = 0.1
 """Interval between UI states. The hub sends nothing if nothing has changed."""
+IDLE_STATE_EVERY_S = 4.0
+"""Interval between states, and between reports to the notifier, while the engine is idle."""
 BUSY_AFTER_ENTRY_MS = 5_000
 """How long after a ledger entry the UI state and the notifier's report are built at the full rate."""
 IGNORED_NAMES_POLL_S = 1.0
@@ -261,6 +264,8 @@ class Engine:
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
         self._showing, self._notifying = IdleSchedule(), IdleSchedule()
+        self._attention = PlanningSchedule()
+        """Recognizes the signs of trouble that also make the agents active."""
         self._listen = listen
         self._deployer = deployer
         self._drills = drills
@@ -319,6 +324,8 @@ class Engine:
         # Random rather than time-based, so that two starts within a second get different IDs.
         epoch = 1 + secrets.randbelow((1 << 32) - 1)
         reduce_gc_frequency()
+        if self._settings is not None:  # The demo's sources deliver every second.
+            current_scheduler().allow_idle()
         try:
             async with (
                 open_hub(
@@ -334,7 +341,7 @@ class Engine:
                     ),
                     queries=self._queries,
                 ) as hub,
-                serve_freeze_socket(self._paths.swarm_socket, self._replacements.answer),
+                serve_freeze_socket(self._paths.swarm_socket, self._answer_command),
                 asyncio.TaskGroup() as tasks,
             ):
                 tasks.create_task(self._follower.run())
@@ -398,6 +405,7 @@ class Engine:
         self._snapshots.settle()
         for schedule in (self._showing, self._notifying):
             schedule.wake(self._clock.monotonic_ns() // 1_000_000, BUSY_AFTER_ENTRY_MS)
+        current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
 
     def _can_skip(self, schedule: IdleSchedule) -> bool:
         """Check whether a loop may skip its work, because no incident is open and it is not due."""
@@ -441,6 +449,11 @@ class Engine:
         for key in self._measured.keys() - self._council.incidents.keys():
             del self._measured[key]
 
+    def _answer_command(self, raw: bytes) -> str:
+        """Answer an operator's request. A command such as ``change verify`` needs current readings."""
+        current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
+        return self._replacements.answer(raw)
+
     def _is_well(self, agent: AgentId) -> bool:
         """Check whether the UI currently shows ``agent`` as healthy."""
         return agent in self._shown.agents and self._shown.agents[agent].health is Health.OK
@@ -472,7 +485,7 @@ class Engine:
         """Periodically reload the service names that the user has chosen to ignore."""
         while True:
             self._projection.questions.others = read_ignored_services(self._paths)
-            await asyncio.sleep(IGNORED_NAMES_POLL_S)
+            await next_tick(IGNORED_NAMES_POLL_S, IDLE_STATE_EVERY_S)
 
     def _watch_anew(self) -> None:
         """After a wall-clock jump, discard the recent telemetry and restart all telemetry sources."""
@@ -529,6 +542,9 @@ class Engine:
 
     def _see_elsewhere(self, seen: Observation) -> None:
         self._window.add(seen)
+        self._attention.see(seen, now_ms := self._clock.monotonic_ns() // 1_000_000)
+        if self._attention.is_busy(now_ms):
+            current_scheduler().keep_active(IDLE_STATE_EVERY_S)
         self._tape.see(seen)
         self._changes.see(seen)
         if isinstance(seen, ChecksObservation):
@@ -610,9 +626,12 @@ class Engine:
         del self._told[:-MAX_PENDING_TRACE_EVENTS]
 
     async def _show(self, hub: Hub) -> None:
+        scheduler = current_scheduler()
         while True:
-            if not hub.connections and self._can_skip(self._showing):
-                await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
+            if hub.connections or self._council.open_incidents:
+                scheduler.keep_active(IDLE_STATE_EVERY_S)
+            elif self._can_skip(self._showing):
+                await next_tick(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)
                 continue
             self._shown = self._projection.state(
                 self._clock.unix_ms(),
@@ -641,8 +660,8 @@ class Engine:
             self._told.clear()
             quoting = self._evidence.in_state(self._incident_logs.in_state(self._shown))
             hub.publish(self._screen.with_briefs(quoting, self._change_views.recent))
-            self._sightings.see(self._shown, self._clock.monotonic_ns())
-            await asyncio.sleep(SHOW_EVERY_S)
+            self._sightings.see(self._shown, self._clock.monotonic_ns(), is_idle=scheduler.is_idle)
+            await scheduler.rest(SHOW_EVERY_S, IDLE_STATE_EVERY_S)
 
     def _ledger_notices(self) -> list[str]:
         fault = self._follower.fault
@@ -752,7 +771,7 @@ class Engine:
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:
             if self._can_skip(self._notifying):
-                await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
+                await next_tick(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)
                 continue
             if self._projection.story.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
@@ -808,4 +827,4 @@ class Engine:
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                 )
             )
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await current_scheduler().rest(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)

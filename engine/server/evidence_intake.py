@@ -14,6 +14,7 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
+from engine.core.process.scheduler import next_tick
 from engine.core.types import AuthorId
 from engine.server.evidence_recorder import REQUEST_SUBJECT, SnapshotReceipt, SnapshotRequest
 from engine.stream.state import IncidentRow, ScreenState
@@ -62,7 +63,7 @@ class EvidenceIntake:
                     await bus.publish(REQUEST_SUBJECT, encode(receipt))
             for request in self._due_requests():
                 await bus.publish(REQUEST_SUBJECT, encode(request))
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
 
     def in_state(self, state: ScreenState) -> ScreenState:
         """Return the UI ``state`` with a summary of the newest snapshot in each incident."""

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager, closing
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from engine.config.loader import EngineSettings, demo_settings_of, settings_of
@@ -10,6 +11,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import current_scheduler
 from engine.core.types import (
     Action,
     GuardedAction,
@@ -134,6 +136,11 @@ async def open_executor(
         yield general
 
 
+def _note_change(changed: asyncio.Event) -> None:
+    changed.set()
+    current_scheduler().keep_active()
+
+
 @asynccontextmanager
 async def _open_general(
     paths: DataPaths,
@@ -186,10 +193,12 @@ async def _open_general(
         executors |= dict.fromkeys(local, LocalExecutor(local, reader, memory, clock))
         turner = ParameterExecutor(local, reader, memory, clock)
         waiting = ConnectionMonitor(lambda: reader.status)
+        changed = asyncio.Event()
+        reader.on_change = waiting.on_change = partial(_note_change, changed)
         logs = LogSources(settings, clock, speaks=reader.speaks)
         checks = await monitor.follow(settings, fleet, reader, logs.access_streams)
         async with (
-            serve_status_socket(paths.status_socket, lambda: waiting.status),
+            serve_status_socket(paths.status_socket, lambda: waiting.status, changed),
             serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
             run_changes(
                 *(paths, settings, clock, reader.processes_of, checks, changes),

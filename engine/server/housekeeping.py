@@ -6,12 +6,13 @@ from pathlib import Path
 
 import structlog
 
+from engine.core.process.scheduler import next_tick
 from engine.server.data_dir.contents import usage_by_file
 from engine.server.data_dir.disk_space import DiskCapacity, describe_disk_remedy, describe_low_disk
 from engine.server.data_dir.logs import rotate_logs
 from engine.server.data_dir.snapshot import files_below
 
-POLL_INTERVAL_S = 10.0
+POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S = 10.0, 30.0
 
 log = structlog.get_logger()
 
@@ -36,7 +37,7 @@ class Housekeeping:
                 await asyncio.to_thread(self.look)
             except OSError as error:
                 log.warning("folder_not_looked_after", why=str(error))
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
 
     def look(self) -> None:
         """Rotate large logs and check the free disk space once."""

@@ -9,6 +9,7 @@ from engine.consensus.cluster.instances import ENGINE_NODE, instances_of, siblin
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.clock import Clock
+from engine.core.process.scheduler import next_tick
 from engine.diagnosis.scope import causes_of, scope_of
 from engine.notify.message import to_plain_line
 from engine.stream.inventories import from_answer
@@ -53,7 +54,7 @@ class InstanceComparer:
         """Compare instances while incidents are open, until cancelled."""
         while True:
             await self.update()
-            await asyncio.sleep(TICK_S)
+            await next_tick(TICK_S)
 
     async def update(self) -> None:
         """Make the comparisons that are due, and forget those of closed incidents."""

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import next_tick
 from engine.incidents.opinions.store import InvestigationStore, investigation_to_show
 from engine.incidents.opinions.wording import opinion_of
 from engine.llm.investigation.record import Investigation, InvestigationStatus
@@ -84,7 +85,7 @@ class InvestigationQueue:
                 self.refresh()
                 if (running is None or running.done()) and (record := self.next_to_run()):
                     running = tasks.create_task(self.run_queued(record))
-                await asyncio.sleep(POLL_INTERVAL_S)
+                await next_tick(POLL_INTERVAL_S)
 
     def refresh(self) -> None:
         """Read what has changed in the store, and queue incidents whose cause stays unknown."""

@@ -24,7 +24,7 @@ from engine.core.io.shared_files import granted
 from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.change_socket import follow_changes, records_changes
@@ -50,8 +50,9 @@ from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
 from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.provenance import DirectSenders
 from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
-from engine.telemetry.samples import Observation, StatusObservation
+from engine.telemetry.samples import ChecksObservation, Observation, StatusObservation
 from engine.telemetry.sender_token import agent_token, sender_token
+from engine.telemetry.served_services import ServedServices
 from engine.telemetry.shedding import Budget
 from engine.telemetry.source_register import SourceRegister
 
@@ -60,11 +61,15 @@ if TYPE_CHECKING:
     from engine.telemetry.relay import IngestRelay
 
 DRAIN_INTERVAL_S = 0.25
+BUSY_AFTER_RECORDS_MS = 90_000
+"""How long that interval applies after telemetry was pushed. Exporters send about once a minute."""
 MAX_RECORDS_PER_DRAIN = 2_500
 """Maximum records that are taken from one queue before other tasks run: about 0.1 s of work."""
 MAX_RECORDS_PER_SECOND = 8_000
 """Sustained rate at which the engine reads and relays records. It and five agents decode each one."""
 BURST_S = 5
+IDLE_SAMPLE_EVERY_MS = 7_500
+"""Interval between samples of the services' processes while idle. A sample is valid for 11 s."""
 NO_SUCH_METRIC = "no gauge with this name has been received; check metric in [[limit]]"
 BIND_RETRY_S = 5.0
 """Delay before retrying a port that another process is using."""
@@ -124,6 +129,12 @@ class LiveTelemetrySources:
         """The queues of records sent to this process's own port and relayed from the shared port."""
         self._sent_with_shared_token = Intake()
         """Records sent to this agent's own port with the token that every application has."""
+        self._has_backlog = asyncio.Event()
+        self._busy_until_ms = 0
+        """Until when the queues and logs are read at the normal interval, even in an idle process."""
+        for queue in (self._sent, self._relayed, self._sent_with_shared_token):
+            queue.on_offer = self._keep_draining
+        self._served = ServedServices()
         self._numbers = ProcessSampler()
         self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """The levels for which the settings name a metric, which takes precedence over process statistics."""
@@ -227,7 +238,7 @@ class LiveTelemetrySources:
                 tasks.create_task(
                     follow_checks(
                         self._paths.checks_socket,
-                        *(self.see, self._clock, self.register, self._in_question),
+                        *(self._see_checks, self._clock, self.register, self._in_question),
                         self._exceptions.take,
                     )
                 )
@@ -261,6 +272,7 @@ class LiveTelemetrySources:
         if questions:
             place = RotationSlot(self._place, self._agents)
             in_turn = CheckRunner(questions, place, self._clock, self._in_question)
+            in_turn.served = self._served.at
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:
@@ -353,13 +365,19 @@ class LiveTelemetrySources:
             status = AwsStatus(bindings, quick, self.see, self._clock, rng, self.register)
             tasks.create_task(status.run())
 
+    def _see_checks(self, seen: Observation) -> None:
+        if isinstance(seen, ChecksObservation):
+            self._served.see(seen.report, seen.at_ms)
+        self.see(seen)
+
     def _see_status(self, seen: Observation) -> None:
         """Pass on the status of the local services, and collect the statistics of their processes."""
         self.see(seen)
         if not isinstance(seen, StatusObservation) or self._paths.apart is not None:
             return
         processes = {str(it.name): it.process for it in seen.status.services if it.process > 1}
-        points, levels = self._numbers.look(processes, seen.at_ms, self._sample_every_ms)
+        every_ms = IDLE_SAMPLE_EVERY_MS if current_scheduler().is_idle else self._sample_every_ms
+        points, levels = self._numbers.look(processes, seen.at_ms, every_ms)
         if points:
             self.intake.offer(Batch(tuple(points)))
         for level in levels:
@@ -382,10 +400,20 @@ class LiveTelemetrySources:
             self._drained.set()
             self.hear([*self.intake.take(MAX_RECORDS_PER_DRAIN), *sent], now_ms, copied)
             self._tell_losses(now_ms)
-            slept_ns = self._clock.monotonic_ns()
-            await asyncio.sleep(pause_s := until_next_tick_s(DRAIN_INTERVAL_S))
-            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - pause_s
+            if self.intake or self._logs.is_busy:
+                self._keep_draining()
+            # Call counts become stale within seconds, and those of these sources arrive by polling.
+            polls = self._settings.prometheus or self._settings.cloudwatch
+            is_busy = polls or self._clock.monotonic_ns() // 1_000_000 < self._busy_until_ms
+            idle_s = DRAIN_INTERVAL_S if is_busy else IDLE_TICK_S
+            late_s = await current_scheduler().wait(self._has_backlog, DRAIN_INTERVAL_S, idle_s)
             self._budget.adapt(late_s)
+
+    def _keep_draining(self) -> None:
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        if now_ms >= self._busy_until_ms:
+            self._has_backlog.set()
+        self._busy_until_ms = now_ms + BUSY_AFTER_RECORDS_MS
 
     def _tell_losses(self, now_ms: int) -> None:
         """Update the telemetry sources' status with the number of records dropped since the last call.

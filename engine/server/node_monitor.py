@@ -1,6 +1,5 @@
 """Feeds the engine's ``NodeRegistry`` with node status from the bus and the data directory."""
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
@@ -23,6 +22,7 @@ from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
 from engine.core.process.release import version_running
+from engine.core.process.scheduler import next_tick
 from engine.core.signing import Verifier
 from engine.core.types import AuthorId, EnrolledRole
 from engine.notify.engine_status import EngineStatusReport
@@ -82,7 +82,7 @@ class NodeMonitor:
         while True:
             self._read_files()
             refresh()
-            await asyncio.sleep(REFRESH_EVERY_S)
+            await next_tick(REFRESH_EVERY_S)
 
     def _receive(self, subject: str, payload: bytes) -> None:
         genesis, verifier, now_ms = self._council.genesis, self._verifier, self._clock.unix_ms()

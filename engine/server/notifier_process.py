@@ -15,6 +15,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.child_config import read_child_config, write_child_config
 from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
+from engine.core.process.scheduler import current_scheduler
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.ask_subprocess import AskRunner
 from engine.notify.channel_setup import build_channels, zone_of
@@ -44,7 +45,7 @@ from engine.web.address import read_web_address
 from engine.web.pages import IncidentWebPages
 from engine.web.site_socket import serve_site
 
-DISPATCH_INTERVAL_S = 0.25
+DISPATCH_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S = 0.25, 4.0
 ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0
 """While the engine is down: how often to check for a new one, and how long to keep running."""
 TASK_RESTART_DELAY_S = 5.0
@@ -113,6 +114,7 @@ async def run_notifier(paths: DataPaths) -> None:
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
             teller = Notifier(paths, orders, signer, journal, session, SystemClock())
+            current_scheduler().allow_idle()
             await teller.run()
 
 
@@ -168,6 +170,7 @@ class Notifier:
         if tell.public_url:
             self.pages = IncidentWebPages(tell, paths.links_key, journal, self.take, clock, paths)
         self._situation: EngineStatusReport | None = None
+        self._has_report = asyncio.Event()
         self._heard_ms = 0
         self._knows_messages = False
         self._early: deque[NotificationResponse] = deque(maxlen=MAX_EARLY_RESPONSES)
@@ -231,6 +234,7 @@ class Notifier:
         The reply holds warnings for the UI, and people's responses to submit to the ledger.
         """
         self._situation, self._heard_ms = situation, self._monotonic_ms()
+        self._has_report.set()
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
         return NotifierReply(self.notices, said)
 
@@ -287,9 +291,16 @@ class Notifier:
     # --- dispatching ------------------------------------------------------------------------------
 
     async def _think(self) -> None:
+        scheduler = current_scheduler()
         while True:
+            before = [*self._dispatcher.messages]
             self.think()
-            await asyncio.sleep(DISPATCH_INTERVAL_S)
+            self._has_report.clear()  # The external monitor reports to itself while it thinks.
+            if [*self._dispatcher.messages] != before or (
+                self._situation and self._situation.troubles
+            ):
+                scheduler.keep_active()
+            await scheduler.wait(self._has_report, DISPATCH_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S)
 
     def think(self) -> None:
         """Compute the current notifications, save the state and update each channel's sender."""

@@ -20,6 +20,7 @@ from engine.consensus.cluster.node_status import (
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
+from engine.core.process.scheduler import next_tick
 from engine.core.signing import Ed25519Verifier, Signer
 from engine.core.types import AuthorId, NodeCall, Operation, WorkloadsChanged
 from engine.topology.peers import Announcement, Peers, within_limits
@@ -66,7 +67,7 @@ class PeerExchange:
                 status = NodeAnnouncement(constitution.cluster, author, self._clock.unix_ms(), own)
                 await bus.publish(f"{PEERS_SUBJECT}.{author}", sign_status(status, signer))
             polls += 1
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
 
     async def record_calls(
         self,

@@ -10,6 +10,7 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import next_tick
 from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, runbook_directory
 from engine.incidents.views.incident import title_of
 from engine.stream.past_incidents import PastIncident
@@ -59,7 +60,7 @@ class RunbookLookup:
             wanted = self._wanted
             if wanted is not None and (self._named is None or self._named[0] != wanted):
                 self._named = wanted, await asyncio.to_thread(self._look_up, self._folder, wanted)
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
 
     def _look_up(self, folder: Path, incident: PastIncident | None) -> str:
         try:

@@ -52,6 +52,7 @@ class WalkCollector(Collector):
     name = "walks"
     checks = tuple(it.id for it in WALK_CHECKS)
     interval_s, deep_interval_s, timeout_s = 2.0, 0.5, 60.0
+    idle_interval_s = 10.0
 
     def __init__(self, state: Callable[[], MachineState], settings: Sequence[SiteConfig]) -> None:
         """Create the collector. ``state`` is called only in the event loop."""

@@ -14,6 +14,7 @@ from engine.config.workload_changes import WorkloadDifferences, WorkloadKey, key
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.installation import COMMAND
+from engine.core.process.scheduler import current_scheduler
 from engine.core.types import Operation, WorkloadsChanged
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.candidates import PLURALS, Candidate, candidates_in
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 
 __all__ = ["WorkloadDiscovery"]
 
-COMPARE_INTERVAL_S = 3.0
+COMPARE_INTERVAL_S, IDLE_COMPARE_INTERVAL_S = 3.0, 10.0
 RESUBMIT_S = 15.0
 """How long a report may take to change the fleet before the next one is submitted."""
 MAX_LIST_AGE_S = 20.0
@@ -139,7 +140,8 @@ class WorkloadDiscovery:
                     async with asyncio.timeout(RESUBMIT_S):
                         await submit(reports)
                 await asyncio.sleep(RESUBMIT_S)
-            await asyncio.sleep(COMPARE_INTERVAL_S)
+            idle_s = 0.0 if namespaces else IDLE_COMPARE_INTERVAL_S
+            await current_scheduler().rest(COMPARE_INTERVAL_S, idle_s)
 
     async def _host_reports(
         self, settings: EngineSettings, fleet: Manifest, now_s: float

@@ -15,6 +15,7 @@ from websockets.server import ServerProtocol
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed
 from engine.core.net.access import AccessScope, Grant, ListenConfig, check, presented_token
+from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.signing import Ed25519Verifier
 from engine.stream.fanout import StreamCounters
 from engine.stream.issued_tokens import Revocations
@@ -31,10 +32,12 @@ from engine.stream.peer import Peer
 
 SPARE_DESCRIPTORS = 64
 """Number of file descriptors reserved for the rest of the process, which clients cannot use up."""
-STALE_S = 5.0
+STALE_S = 10.0
 """Time without a published state after which ``/healthz`` reports the engine as unhealthy."""
 
 REVOCATION_CHECK_S = 0.5
+CLIENT_ACTIVE_FOR_S = 2.0
+"""How long a new client keeps the engine active. The engine extends that while the client stays."""
 """Interval between checks for revoked tokens and keys."""
 UNAUTHORISED = 4401
 """WebSocket close code for a revoked token or key (an application code, RFC 6455, 7.4.2)."""
@@ -90,6 +93,7 @@ class Admission:
     def entered(self, peer: Peer) -> None:
         """Mark a connection as admitted."""
         self._strangers.discard(peer)
+        current_scheduler().keep_active(CLIENT_ACTIVE_FOR_S)
 
     def closed(self, peer: Peer) -> None:
         """Unregister a closed connection."""
@@ -100,7 +104,7 @@ class Admission:
     async def dismiss_revoked(self) -> None:
         """Periodically disconnect the clients whose token or key was revoked, until cancelled."""
         while True:
-            await asyncio.sleep(REVOCATION_CHECK_S)
+            await next_tick(REVOCATION_CHECK_S)
             for peer in [it for it in self._open if self._is_dismissed(it.grant)]:
                 peer.close(UNAUTHORISED, "your key is no longer valid")
             if self._dismissals.refresh():

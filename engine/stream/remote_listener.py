@@ -5,7 +5,6 @@ supplies no certificate, the engine creates a self-signed one, whose fingerprint
 invitation.
 """
 
-import asyncio
 import os
 import time
 from pathlib import Path
@@ -20,6 +19,7 @@ from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import fingerprint_of, own_certificate, read_pem
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import next_tick
 from engine.stream.invitation import address_of
 
 __all__ = [
@@ -87,7 +87,7 @@ async def manage_remote_listener(
             if asked != known or now != before:
                 _write_status(paths, now)
             known, again_s = asked, time.monotonic() + RETRY_INTERVAL_S
-        await asyncio.sleep(POLL_INTERVAL_S)
+        await next_tick(POLL_INTERVAL_S)
 
 
 async def _apply_address(

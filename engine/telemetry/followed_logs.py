@@ -8,13 +8,16 @@ import msgspec
 from engine.checks.traffic.streams import is_successful_request
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
-from engine.telemetry.logs import read_problem
+from engine.telemetry.logs import MAX_POLL_BYTES, read_problem
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.source_register import SourceRegister, SourceTracker
 from engine.telemetry.unparsed_lines import LEVEL_HINT, WRONG_LEVEL_HINT, UnparsedLineTracker
 from engine.telemetry.writers import LogWriterResolver
 
 __all__ = ["FollowedLog", "FollowedLogs", "LineSource"]
+
+BUSY_BYTES = MAX_POLL_BYTES // 4
+KEEP_SUCCESS_EVERY_S = 60.0
 
 
 class LineSource(Protocol):
@@ -58,6 +61,8 @@ class _LogFollower:
         self.log = log
         self.source = source
         self.lost = 0
+        self.is_busy = False
+        self._success_kept_s: float | None = None
         self._parts = ContainerLines()
         self._forms = UnparsedLineTracker(
             WRONG_LEVEL_HINT.format(log.level) if log.level else LEVEL_HINT
@@ -68,7 +73,9 @@ class _LogFollower:
     def read(self, now_s: float) -> tuple[list[LogRecord], int]:
         """Return the new records and the number of lines that could not be parsed."""
         records, unread = [], 0
-        for line in _without_successful_requests(self._parts.whole(self.log.lines.poll())):
+        lines = self.log.lines.poll()
+        self.is_busy = sum(map(len, lines)) > BUSY_BYTES
+        for line in self._without_successful_requests(self._parts.whole(lines), now_s):
             record = self._reader.read(line, now_s)
             if record is not None:
                 records.append(record)
@@ -81,14 +88,23 @@ class _LogFollower:
                 self._forms.left_out(line)
         return records, unread
 
+    def _without_successful_requests(self, lines: list[bytes], now_s: float) -> list[bytes]:
+        """Drop successful access lines, such as those of our own probes. The traffic checks count them.
+
+        One stays now and then to show that the log is alive, and one after any other line to end it.
+        """
+        kept = [it for it in lines if not is_successful_request(it)]
+        if kept:
+            self._success_kept_s = None
+        since_s = now_s - self._success_kept_s if self._success_kept_s is not None else -1.0
+        if lines and kept[-1:] != lines[-1:] and not 0 <= since_s < KEEP_SUCCESS_EVERY_S:
+            self._success_kept_s = now_s
+            kept.append(lines[-1])
+        return kept
+
     def tell(self) -> None:
         """Copy the worst unparsed line format of this log, and a settings hint, into the log's status."""
         self.source.unread, self.source.setting = self._forms.worst()
-
-
-def _without_successful_requests(lines: list[bytes]) -> list[bytes]:
-    """Drop successful access lines, which the traffic checks count. The last line always stays."""
-    return [it for it in lines[:-1] if not is_successful_request(it)] + lines[-1:]
 
 
 class FollowedLogs:
@@ -98,6 +114,11 @@ class FollowedLogs:
         """Follow ``logs``, recording line counts and read errors in ``register``."""
         hint = "no lines since monitoring began"
         self._logs = [_LogFollower(it, register.new(f"log {it.name}", hint=hint)) for it in logs]
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the last poll of a log returned so much that rare polls might lose lines."""
+        return any(it.is_busy for it in self._logs)
 
     def poll(self, now_ms: int) -> Iterator[Batch]:
         """Yield a batch of new records for each log that has any."""

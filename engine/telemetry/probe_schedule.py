@@ -21,6 +21,7 @@ only after a good response.
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import count
 from math import gcd, lcm
 from urllib.parse import urlsplit
 from zlib import crc32
@@ -44,6 +45,8 @@ __all__ = [
 TURN_MS = 2_000
 HEALTHY_EVERY = 3
 """While all checks are healthy, one turn in this many is used."""
+SERVED_EVERY = 3
+"""While real traffic succeeds, at most one of those turns in this many is used."""
 RETRY_AFTER_MS = 3_000
 """Time without a good response before a retry. A restarting service is usually back by then."""
 REQUEST_TIMEOUT_MS = 5_000
@@ -187,11 +190,21 @@ class CheckScheduler:
         self._numbers = 0
         self._last_turn = -1
         self._looked_ms: int | None = None
+        self.is_served = False
+        """Whether real traffic shows that the address works, so that most turns are skipped."""
+        # With a common divisor, the remaining turns would leave out some agents or URLs.
+        cycle = place.agents * len(self._order)
+        self._served_every = next(it for it in count(SERVED_EVERY) if gcd(it, cycle) == 1)
+
+    @property
+    def can_rest(self) -> bool:
+        """Whether one ``step`` in each turn is enough, because all is healthy and no check is running."""
+        return self._visit is None and not self._new and not self._is_close
 
     def step(self, wall_ms: int, now_ms: int, in_question: Collection[str] = ()) -> list[Effect]:
         """Advance the health check schedule, and return which requests to send, cancel or report.
 
-        Call this several times per second. ``wall_ms`` is the wall-clock time that all processes
+        Call this several times per second, or once a turn if ``can_rest``. ``wall_ms`` is the wall-clock time that all processes
         share, and ``now_ms`` is monotonic time. The caller also lists the URLs that an open
         incident concerns.
         """
@@ -301,10 +314,13 @@ class CheckScheduler:
     def _due(self, wall_ms: int, in_question: Collection[str]) -> str | None:
         """Return the URL to check if this process's two-second time slot has just begun, or else None."""
         turn, into_ms = divmod(wall_ms + self._offset_ms, TURN_MS)
-        if turn == self._last_turn or into_ms > MISSED_MS:
-            return None
         is_calm = not in_question and not self._is_close
+        if turn == self._last_turn or (into_ms > MISSED_MS and not is_calm):
+            return None
         if not self._is_mine(turn, is_calm=is_calm):
+            return None
+        if is_calm and self.is_served and turn // HEALTHY_EVERY % self._served_every:
+            self._last_turn = turn
             return None
         self._last_turn = turn
         if self._new:

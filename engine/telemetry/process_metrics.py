@@ -153,6 +153,7 @@ def _levels(service: str, usage: ProcessUsage, at_ms: int) -> Iterable[UsageObse
 
 def _text(path: Path) -> str:
     try:
-        return path.read_text(errors="replace")
+        with path.open("rb", buffering=0) as file:  # Buffering costs more than the read.
+            return file.read().decode(errors="replace")
     except OSError:
         return ""

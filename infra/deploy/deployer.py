@@ -15,6 +15,7 @@ from typing import NamedTuple
 import structlog
 
 from engine.core.codec import Malformed
+from engine.core.process.scheduler import next_tick
 from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.state import DeployRow
 from infra.deploy.journal import DeployRunStore, default_root
@@ -27,6 +28,8 @@ from infra.target import describe_target
 __all__ = ["LocalDeployer"]
 
 POLL_INTERVAL_S = 0.5
+IDLE_POLL_INTERVAL_S = 60.0
+"""Only UI clients show the status, and the engine is not idle while one is connected."""
 LOG = "panel.log"
 MAX_LOG_BYTES = 1 << 20
 TAIL_BYTES = 4096
@@ -73,7 +76,7 @@ class LocalDeployer:
         """Refresh each environment's deployment status twice a second, until cancelled."""
         while True:
             await asyncio.to_thread(self.look)
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
 
     def look(self) -> None:
         """Refresh the status of the environments that have changed since the last poll."""

@@ -4,7 +4,6 @@ It verifies entries, stores them in order, and collects a quorum's signed proof 
 ends (the seal).
 """
 
-import asyncio
 import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
@@ -24,6 +23,7 @@ from engine.consensus.messages import ReplicaStatusMessage, Vote, decode_packet
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus
+from engine.core.process.scheduler import next_tick
 from engine.core.signing import Verifier
 from engine.core.types import AgentId, AuthorId, LedgerEntry
 
@@ -264,7 +264,7 @@ class LedgerFollower:
             log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
         seen = self._core.head[0]
         while True:
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
             self._save()
             self._reattach()
             self._check_progress()

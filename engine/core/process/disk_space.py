@@ -11,6 +11,7 @@ import structlog
 
 from engine.core.installation import COMMAND
 from engine.core.io.files import MIN_FREE_BYTES
+from engine.core.process.scheduler import next_tick
 
 POLL_INTERVAL_S = 1.0
 DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
@@ -54,7 +55,7 @@ class RetriedWrites:
     async def run(self) -> None:
         """Repeat the failed writes until cancelled."""
         while True:
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
             for name, writing in list(self._failed.items()):
                 self.write(name, writing)
 

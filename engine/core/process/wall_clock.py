@@ -4,13 +4,12 @@ Readings are processed in timestamp order. Without this check, correcting a cloc
 fast would stop detection for an hour.
 """
 
-import asyncio
 from collections.abc import Callable
 
 import structlog
 
 from engine.core.clock import Clock
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import next_tick
 
 POLL_INTERVAL_S = 0.5
 MIN_BACKWARD_STEP_MS = 20_000
@@ -25,7 +24,7 @@ async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None
     """Call the given callback whenever the wall clock is stepped back significantly, until cancelled."""
     known_ms = _wall_clock_offset_ms(clock)
     while True:
-        await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
+        await next_tick(POLL_INTERVAL_S)
         ahead_ms = _wall_clock_offset_ms(clock)
         if ahead_ms is None:
             continue

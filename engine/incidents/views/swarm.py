@@ -10,7 +10,7 @@ from engine.core.types import AgentId, AuthorId, Vitals
 from engine.stream.labels import PHASE_NO_CONTACT
 from engine.stream.state import AgentRow, Health, SwarmRow
 
-SILENT_MS = 4_000
+SILENT_MS = 5_000
 """Silence after which an agent counts as down. Agents report every second."""
 
 
@@ -135,9 +135,9 @@ def _vote(agent: AgentId, proposal: ProposalState | None) -> str:
 def _age_s(word: ReceivedVitals | None, now_ms: int) -> float:
     """Return the age of an agent's last status report in whole seconds.
 
-    An age under two seconds is normal and is returned as 0, so that the UI row rarely changes.
+    An age under three seconds is normal and is returned as 0, so that the UI row rarely changes.
     """
     if word is None:
         return 0.0
     age_s = (now_ms - word.at_ms) // 1000
-    return float(age_s) if age_s >= 2 else 0.0
+    return float(age_s) if age_s >= 3 else 0.0

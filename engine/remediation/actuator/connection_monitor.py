@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.process.halted import is_stopped, tree_of
+from engine.core.process.scheduler import next_tick
 from engine.core.types import ServiceName
 from engine.remediation.actuator.kernel_sockets import (
     TcpSocketInfo,
@@ -71,6 +72,8 @@ class ConnectionMonitor:
         self._processes: dict[str, int] = {}
         self.rest_s = POLL_INTERVAL_S
         """The pause after the latest poll."""
+        self.on_change: Callable[[], object] = lambda: None
+        """Called when the waiting connections or the suspended services change."""
         self._is_cut = False
         """Whether the kernel's response was truncated."""
 
@@ -106,7 +109,7 @@ class ConnectionMonitor:
         """Poll until cancelled. Errors are only logged, because remediation does not depend on this."""
         known = ""
         while True:
-            why = ""
+            why, before = "", (self._count, self._halted)
             try:
                 await asyncio.to_thread(self.look)
             except Exception as error:
@@ -115,7 +118,10 @@ class ConnectionMonitor:
                 if why != known:
                     log.warning("connections_unknown", why=why)
             known = why
-            await asyncio.sleep(self.rest_s)
+            if before != (self._count, self._halted):
+                self.on_change()
+            await asyncio.sleep(self.rest_s - POLL_INTERVAL_S)
+            await next_tick(POLL_INTERVAL_S)
 
     def _forget(self) -> None:
         """Discard the connection counts and other results of earlier polls."""

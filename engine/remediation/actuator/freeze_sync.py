@@ -21,6 +21,7 @@ from engine.consensus.cluster.node_status import (
 )
 from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
+from engine.core.process.scheduler import IDLE_TICK_S, next_tick
 from engine.core.signing import Signer, Verifier
 from engine.core.types import AuthorId
 from engine.remediation.actuator.actuator import Actuator
@@ -71,7 +72,8 @@ class FreezeSync:
                     await self._bus.publish(
                         f"{FREEZE_SUBJECT}.{self._author}", sign_status(status, self._signer)
                     )
-            await asyncio.sleep(CHECK_EVERY_S)
+            # Peers wait for this status before they act, and a freeze must reach them at once.
+            await next_tick(CHECK_EVERY_S, CHECK_EVERY_S if self._has_peers() else IDLE_TICK_S)
 
     async def wait_until_current(self) -> None:
         """Wait briefly for another actuator's freeze state, if none has arrived recently.

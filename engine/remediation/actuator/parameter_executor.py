@@ -16,6 +16,7 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, ExecutorReport
+from engine.core.process.scheduler import next_tick
 from engine.core.types import InstanceId, OutcomeKind, RuntimeParameterKind, SetParameter
 from engine.remediation.orchestrators import user_commands
 from engine.remediation.orchestrators.action_context import ActionContext
@@ -89,7 +90,7 @@ class ParameterExecutor:
             except sqlite3.OperationalError as error:
                 # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", why=str(error))
-            await asyncio.sleep(EXPIRY_CHECK_INTERVAL_S)
+            await next_tick(EXPIRY_CHECK_INTERVAL_S)
 
     async def _turn_back(self) -> None:
         now_ms = self._clock.unix_ms()

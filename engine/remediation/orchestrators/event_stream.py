@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.scheduler import current_scheduler
 from engine.remediation.orchestrators import tools
 
 RESTART_DELAY_S = 5.0
@@ -32,6 +33,8 @@ class EventStream:
         self._argv = argv
         self._open_since_s: float | None = None
         self._spoken = asyncio.Event()
+        self.sees_exits = False
+        """Whether the exit of any running service makes the process active, so that an idle one may poll rarely."""
         self._rested_s = 0.0
         """The time at which the pauses owed for all earlier polls end."""
 
@@ -82,6 +85,11 @@ class EventStream:
         rested_s = max(self._rested_s, now_s) + PAUSE_FACTOR * took_s
         self._rested_s = min(rested_s, now_s + BURST_ALLOWANCE_S + IDLE_POLL_INTERVAL_S)
         pause_s = max(MIN_POLL_INTERVAL_S, self._rested_s - now_s - BURST_ALLOWANCE_S)
+        scheduler = current_scheduler()
+        if scheduler.is_idle and (self.sees_exits or self._hears()) and not self._spoken.is_set():
+            await scheduler.wait(self._spoken, POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
+            await asyncio.sleep(now_s + pause_s - asyncio.get_running_loop().time())
+            return
         await asyncio.sleep(pause_s)
         patience_s = IDLE_POLL_INTERVAL_S if self._hears() else POLL_INTERVAL_S
         with suppress(TimeoutError):

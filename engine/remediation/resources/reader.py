@@ -1,9 +1,9 @@
-"""The single poller of service state, which queries each service once a second for all clients."""
+"""The single poller of service state, which queries each service for all clients."""
 
 import asyncio
 import sqlite3
 from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AsyncExitStack, closing, contextmanager
 from pathlib import Path
 
 import structlog
@@ -15,6 +15,8 @@ from engine.core.aws.bindings import AwsInstance
 from engine.core.clock import Clock
 from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPhase, ProcessLifecycle
 from engine.core.lifecycle import track_lifecycle as follow_life
+from engine.core.process.exit_watch import ExitWatch
+from engine.core.process.scheduler import current_scheduler
 from engine.remediation.orchestrators.action_context import PastInstance
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.supervisord import leftovers
@@ -34,6 +36,8 @@ from engine.remediation.resources.sources import PollingGroup, polling_groups, r
 __all__ = ["ServiceStateReader", "read_service_state"]
 
 POLL_INTERVAL_S = 1.0
+IDLE_POLL_INTERVAL_S = 10.0
+"""Interval in an idle process, for a service whose exit the kernel reports."""
 MAX_PAST_INSTANCES = 16
 """Number of past process instances per service that are checked for leftover processes."""
 UNSTABLE_ID_POLLS = 5
@@ -73,6 +77,8 @@ class ServiceStateReader:
         """The reader of user-defined runtime parameters."""
         self.is_expendable: Callable[[str], bool] = lambda _: False
         """Returns whether the end of a process without a manager counts as a stop, and not as a crash."""
+        self.on_change: Callable[[], object] = lambda: None
+        """Called when a poll finds a different status, apart from resource usage."""
         self._newest: dict[str, ServiceStatus] = {}
         self._why: dict[str, str] = {}
         self._unsteady = dict.fromkeys(bindings, 0)
@@ -101,16 +107,20 @@ class ServiceStateReader:
     async def run(self) -> None:
         """Poll until cancelled, with the polls of services and orchestrators staggered."""
         alone = [name for name in self._bindings if name not in self._source]
-        async with asyncio.TaskGroup() as tasks:
+        async with AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
+
+            def exits() -> ExitWatch:
+                return stack.enter_context(closing(ExitWatch(current_scheduler().keep_active)))
+
             tasks.create_task(self.dials.run())
             for source in self._together:
                 tasks.create_task(source.watch.run())
-                tasks.create_task(self._watch_together(source))
+                tasks.create_task(self._watch_together(source, exits()))
             for place, service in enumerate(alone):
                 phase_s = POLL_INTERVAL_S * place / len(alone)
-                tasks.create_task(self._watch(service, phase_s))
+                tasks.create_task(self._watch(service, phase_s, exits()))
 
-    async def _watch_together(self, source: PollingGroup) -> None:
+    async def _watch_together(self, source: PollingGroup, exits: ExitWatch) -> None:
         services = tuple(source.bindings)
         while True:
             async with self._one_at_a_time[services[0]]:
@@ -120,16 +130,26 @@ class ServiceStateReader:
                     self._asked_ms.pop(service, None)
                     self._take(service, seen)
                 took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
+            source.watch.sees_exits = self._watch_exits(exits, services)
             await source.watch.next_look(took_s)
 
-    async def _watch(self, service: str, phase_s: float) -> None:
+    async def _watch(self, service: str, phase_s: float, exits: ExitWatch) -> None:
         await asyncio.sleep(phase_s)
         while True:
             began_ns = self._clock.monotonic_ns()
             await self.look(service)
             took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
             # Poll a slow service less often.
-            await asyncio.sleep(max(POLL_INTERVAL_S - took_s, took_s))
+            idle_s = IDLE_POLL_INTERVAL_S if self._watch_exits(exits, (service,)) else 0.0
+            await current_scheduler().rest(max(POLL_INTERVAL_S - took_s, took_s), idle_s)
+
+    def _watch_exits(self, exits: ExitWatch, services: Sequence[str]) -> bool:
+        """Watch the processes of the running ``services``, and return whether no exit can be missed."""
+        pids: list[int] = []
+        for name in services:
+            if (status := self._newest.get(name)) is None or status.alive:
+                pids += [pid for _, pid in self.processes_of(name)] or [0]
+        return exits.follow(pids)
 
     @property
     def status(self) -> ReportedFleetStatus:
@@ -243,7 +263,8 @@ class ServiceStateReader:
     ) -> ServiceStatus | None:
         """Record the result of a poll and return the status, or None if the poll failed."""
         if isinstance(seen, StateUnavailableError):
-            self._newest.pop(service, None)
+            if self._newest.pop(service, None) is not None:
+                self.on_change()
             self._say(service, str(seen), seen.mend)
             return None
         self._say(service, "")
@@ -275,7 +296,10 @@ class ServiceStateReader:
         hold = self._hold(service, fresh=bool(events))
         status = self._follow(service, self._bindings[service], seen)
         life = replace(self._courses[service].life, hold=hold)
+        before = self._newest.get(service)
         status = self._newest[service] = replace(status, life=life)
+        if before is None or replace(before, uses=status.uses) != status:
+            self.on_change()
         return status
 
     def _is_in_the_way(self, service: str) -> bool:

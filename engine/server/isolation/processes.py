@@ -1,6 +1,5 @@
 """The supervisor's side of the launcher: starts isolated processes and keeps their inboxes current."""
 
-import asyncio
 import os
 from contextlib import suppress
 
@@ -12,6 +11,7 @@ from engine.core.codec import Malformed
 from engine.core.io.files import repoint_link
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkedProcess, ForkServer, python
+from engine.core.process.scheduler import next_tick
 from engine.server.isolation.exchange import FileExchange
 
 SYNC_INTERVAL_S = 0.5
@@ -102,5 +102,5 @@ class IsolatedProcesses(ForkServer):
                 self.sync()
             except OSError as error:
                 log.warning("files_not_exchanged", why=str(error))
-            await asyncio.sleep(SYNC_INTERVAL_S)
+            await next_tick(SYNC_INTERVAL_S)
         raise Malformed("the launcher of the agents has exited, so the engine must be restarted")

@@ -4,7 +4,6 @@ The bus server reloads its list of clients while it runs. A port change restarts
 about 50 ms, and the clients reconnect automatically.
 """
 
-import asyncio
 import os
 import secrets
 import signal
@@ -25,6 +24,7 @@ from engine.consensus.bus.remote import (
 )
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.codec import Malformed
+from engine.core.process.scheduler import next_tick
 from engine.server.nodes.bus_servers import BusServers, free_bus_address
 from engine.server.nodes.enrolment import hosted_at, server_at
 from engine.server.nodes.standby_registry import StandbyRegistry
@@ -93,7 +93,7 @@ async def sync_bus_access(
         if looks % USER_IMPACT_EVERY_POLLS == 0:
             await bus.publish(USER_IMPACT_SUBJECT, b"1" if has_trouble() else b"0")
         looks += 1
-        await asyncio.sleep(POLL_INTERVAL_S)
+        await next_tick(POLL_INTERVAL_S)
 
 
 def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None:

@@ -1,6 +1,5 @@
 """Sends telemetry from the engine's host to remote agents, signed like a node's reports."""
 
-import asyncio
 from collections.abc import Callable
 
 from engine.consensus.cluster.epoch_config import amendments_of
@@ -8,6 +7,7 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.core.clock import Clock
 from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
+from engine.core.process.scheduler import next_tick
 from engine.core.signing import Ed25519Signer
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import ENGINE
@@ -56,8 +56,8 @@ class EngineHostReporter:
     async def run(self, bus: Bus) -> None:
         """Wait until the engine's signing key is registered, then publish telemetry until cancelled."""
         # Another process registers the key, so there is no event to wait for.
-        while ENGINE not in amendments_of(self._constitution()).posts:  # noqa: ASYNC110
-            await asyncio.sleep(POLL_INTERVAL_S)
+        while ENGINE not in amendments_of(self._constitution()).posts:
+            await next_tick(POLL_INTERVAL_S)
         signer = reporting_key(self._paths)
         self._eyes = NodeTelemetryReporter(
             self._constitution().cluster, ENGINE, signer, self._clock

@@ -20,7 +20,7 @@ from engine.checks.synthetic import expectation
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -149,6 +149,8 @@ class CheckRunner:
         self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
+        self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
+        """Returns the services that real traffic shows to be working at the given Unix time."""
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
@@ -162,16 +164,19 @@ class CheckRunner:
             aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=jar) as session,
             asyncio.TaskGroup() as tasks,
         ):
+            scheduler, late_s = current_scheduler(), 0.0
             while True:
-                named = frozenset(self._in_question())
+                named, is_idle = frozenset(self._in_question()), scheduler.is_idle
+                # An idle process ticks once in each turn, so a late tick must not fall into the next.
+                wall_ms = self._clock.unix_ms() - (round(1_000 * late_s) if is_idle else 0)
+                served = self.served(self._clock.unix_ms()) if is_idle else frozenset[str]()
                 for address in self._addresses:
-                    effects = address.visits.step(
-                        self._clock.unix_ms(),
-                        self._now_ms(),
-                        urls_under_investigation(address.questions, named),
-                    )
+                    address.visits.is_served = bool(served) and address.is_covered_by(served)
+                    urgent = urls_under_investigation(address.questions, named) if named else []
+                    effects = address.visits.step(wall_ms, self._now_ms(), urgent)
                     self._carry_out(effects, address, session, tasks)
-                await asyncio.sleep(until_next_tick_s(TICK_S))
+                can_rest = not named and all(it.visits.can_rest for it in self._addresses)
+                late_s = await next_tick(TICK_S, IDLE_TICK_S if can_rest else TICK_S)
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
@@ -225,6 +230,11 @@ class _AddressChecks:
         self.open: dict[int, asyncio.Task[None]] = {}
         self.said = CheckResponse(HealthCheckResult.WELL)
         """The latest response."""
+
+    def is_covered_by(self, served: frozenset[str]) -> bool:
+        """Check whether every check here is about a served service, and needs no particular content."""
+        checks = (it for them in self.questions.values() for it in them)
+        return all(it.expect is None and not it.about.isdisjoint(served) for it in checks)
 
 
 def urls_under_investigation(

@@ -1,8 +1,12 @@
 """Bounded queue for telemetry that was received but is not processed yet. No I/O."""
 
 from collections import deque
+from typing import TYPE_CHECKING
 
 from engine.telemetry.records import Batch, Record
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 MAX_WAITING = 50_000
 """Maximum number of queued records: one second of a large fleet, or some ten megabytes."""
@@ -21,6 +25,8 @@ class Intake:
         """Number of invalid records in accepted batches."""
         self.refused = 0
         """Number of batches rejected because the queue was full."""
+        self.on_offer: Callable[[], object] = lambda: None
+        """Called when a batch arrives."""
         self._limit = limit
         self._waiting: deque[Record] = deque()
         self._urgent: deque[Record] = deque()
@@ -34,6 +40,7 @@ class Intake:
         An empty queue accepts a batch of any size, because a retry would not make it smaller.
         ``urgent`` batches have a separate queue, which is drained first.
         """
+        self.on_offer()
         queue = self._urgent if urgent else self._waiting
         if queue and len(queue) + len(batch.records) > self._limit:
             self.refused += 1

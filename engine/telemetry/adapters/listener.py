@@ -20,6 +20,7 @@ from aiohttp.http import HttpProcessingError
 
 from engine.core.clock import Clock
 from engine.core.net.access import ListenConfig
+from engine.core.process.scheduler import next_tick
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.api_request import (
     API_PREFIX,
@@ -148,7 +149,7 @@ class IngestServer:
         """Close idle connections, until cancelled."""
         closed: set[web.RequestHandler] = set()
         while True:
-            await asyncio.sleep(1.0)
+            await next_tick(1.0)
             limit, opened = self._now_s() - IDLE_S, set(self._server.connections)
             # A connection that is just opening is not listed yet, so it counts as closed only if it
             # is missing twice.

@@ -29,6 +29,7 @@ class ResourceCollector(Collector):
     name = "CPU and memory"
     checks = tuple(it.id for it in (*load.CHECKS, *memory.CHECKS, *processes.CHECKS))
     interval_s = 5.0
+    idle_interval_s = 8.0
     deep_interval_s = 3.0
     timeout_s = 30.0
 

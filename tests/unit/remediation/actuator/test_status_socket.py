@@ -7,6 +7,7 @@ import pytest
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetStatus, ServiceStatus
 from engine.core.clock import SystemClock
+from engine.core.process.scheduler import current_scheduler
 from engine.core.types import ServiceName
 from engine.remediation.actuator import status_socket
 from engine.remediation.actuator.status_socket import serve_status_socket
@@ -102,3 +103,50 @@ async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
         assert reader.status.services
     assert asked == {"hangs": 1, "silent": 1, "well": 1}
     running.cancel()
+
+
+async def test_a_follower_receives_a_change_without_asking_and_notices_the_actuators_end(tmp_path):
+    down = FleetStatus((ServiceStatus(ServiceName("orders"), False, None),))
+    current, changed, seen = [STATUS], asyncio.Event(), []
+    following = asyncio.create_task(
+        LocalStatus(tmp_path / "status.sock", seen.append, SystemClock()).run()
+    )
+
+    async with serve_status_socket(tmp_path / "status.sock", lambda: current[0], changed):
+        await until(lambda: any(getattr(it, "status", None) == STATUS for it in seen))
+        current[0] = down
+        changed.set()
+        await until(lambda: getattr(seen[-1], "status", None) == down)
+    await until(lambda: isinstance(seen[-1], MissedScrape))
+
+    following.cancel()
+
+
+async def test_input_from_a_follower_ends_the_actuators_idle_state(tmp_path):
+    async with serve_status_socket(tmp_path / "status.sock", lambda: STATUS):
+        reader, writer = await asyncio.open_unix_connection(tmp_path / "status.sock")
+        writer.write(status_socket.FOLLOW_REQUEST)
+        assert await reader.readline() == await reader.readline() != b""
+        current_scheduler().allow_idle(0)
+        assert current_scheduler().is_idle
+
+        writer.write(b"\n")
+
+        await until(lambda: not current_scheduler().is_idle)
+        writer.close()
+
+
+async def test_an_older_actuator_that_closes_after_one_status_is_asked_again(tmp_path):
+    async def attend(reader, writer):
+        writer.write(b'{"services": []}\n')
+        writer.write_eof()
+        await reader.read()
+        writer.close()
+
+    seen = []
+    async with await asyncio.start_unix_server(attend, tmp_path / "status.sock"):
+        following = asyncio.create_task(
+            LocalStatus(tmp_path / "status.sock", seen.append, SystemClock()).run()
+        )
+        await until(lambda: sum(isinstance(it, StatusObservation) for it in seen) >= 2)
+        following.cancel()
