@@ -368,7 +368,7 @@ def _write(
     write_settings_text(args.file, text)
     _print_lines(
         *known_problem_lines(found.services),
-        f"you can send traces, metrics and alerts to port {port} (docs/how-to/operations.md)",
+        f"you can send traces, metrics and alerts to port {port} (docs/how-to/telemetry.md)",
     )
 
 

@@ -204,7 +204,7 @@ async def _discover_metrics(
     ]
     alerting = [
         DiscoveryResult(
-            "alertmanager", True, f"{url}: to forward its alerts, see docs/how-to/operations.md"
+            "alertmanager", True, f"{url}: to forward its alerts, see docs/how-to/telemetry.md"
         )
         for url, kind in watchers.items()
         if kind is MonitoringTool.ALERTMANAGER
