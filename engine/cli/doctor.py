@@ -97,7 +97,7 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
         from engine.cli.doctor_settings import examine_settings
 
         yield from examine_settings(config)
-    from engine.cli.doctor_instance import examine_instance, newest_data_dir
+    from engine.cli.doctor_instance import examine_absence, examine_instance, newest_data_dir
 
     root = run_dir or newest_data_dir()
     if root is not None:
@@ -111,6 +111,8 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
                 yield it
         yield from examine_ledger(root)
         yield from heartbeats
+    else:
+        yield from examine_absence()
     if run_dir is not None:
         from engine.cli.doctor_disk import examine_disk
 

@@ -1,6 +1,7 @@
 """The ``doctor`` checks of a running instance: could it detect and fix a fault now?"""
 
 import asyncio
+import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +13,9 @@ from engine.cli.doctor_notify import unusable_secret
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.node_report import node_findings
+from engine.cli.program import PACKAGE
 from engine.cli.redundancy_report import redundancy_findings
+from engine.cli.unit_paths import SYSTEM
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
@@ -38,13 +41,32 @@ STATUSES = {
     Health.UNKNOWN: DoctorStatus.OPTIONAL,
 }
 
-__all__ = ["examine_instance", "newest_data_dir"]
+_INSTALLED_HINT = f"systemctl status --all '{PACKAGE}*'"
+
+__all__ = ["examine_absence", "examine_instance", "newest_data_dir"]
 
 
 def newest_data_dir() -> Path | None:
     """Return the data directory of the newest running instance that is not a demo."""
     roots = (run.paths for run in live_instances())
     return next((paths.root for paths in roots if paths.settings.exists()), None)
+
+
+def examine_absence() -> Iterator[DoctorFinding]:
+    """Report an installation by root, for use when no running instance was found."""
+    if not is_installed():
+        return
+    if os.geteuid():
+        detail = "installed by root, and not checked"
+        yield DoctorFinding("engine", DoctorStatus.WARN, detail, f"sudo {COMMAND} doctor")
+    else:
+        detail = "installed, but not running: nothing is monitored"
+        yield DoctorFinding("engine", DoctorStatus.MISSING, detail, _INSTALLED_HINT)
+
+
+def is_installed() -> bool:
+    """Check whether root has installed an engine on this machine."""
+    return any(SYSTEM.glob(f"{PACKAGE}*-actuator.service"))
 
 
 def examine_instance(root: Path) -> Iterator[DoctorFinding]:
@@ -54,7 +76,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     """
     state, why = asyncio.run(read_state(EngineLocator(root)))
     if state is None:
-        hint = f"{COMMAND} serve engine --data-dir {root}"
+        hint = _INSTALLED_HINT if is_installed() else f"{COMMAND} serve engine --data-dir {root}"
         yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", hint)
         return
     now_ms = time.time_ns() // 1_000_000
@@ -178,6 +200,10 @@ def _swarm(state: ScreenState) -> Iterator[DoctorFinding]:
         return
     well = sum(agent.health is Health.OK for agent in state.agents.values())
     detail = f"{well} of {swarm.n} agents are healthy; {swarm.quorum} are required"
+    # Without a quorum, the agents that still work are not ready either.
+    silent = [name for name, it in state.agents.items() if it.health is Health.BROKEN]
+    if silent and not swarm.ready:
+        detail = f"{swarm.n - len(silent)} of {swarm.n} agents are running; {swarm.quorum} are required; failed: {', '.join(silent)}"
     if swarm.ready:
         yield DoctorFinding("quorum", DoctorStatus.OK, detail)
     else:

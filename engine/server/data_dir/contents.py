@@ -72,6 +72,7 @@ KINDS = (
     DataFileKind("agents/*/spoken", "an agent's recent submissions", 4 * MIB, "the agent: its newest 512 submissions"),
     DataFileKind("agents/*/inputs/**", "the telemetry that an agent received around incidents", 72 * MIB, "the agent, which deletes its oldest files", False),
     DataFileKind("agents/*/answered", "URLs that an agent has seen healthy", MIB, "2,000 addresses"),
+    DataFileKind("engine/incident-commander/runs/*.json", "the registration of an installed engine", 4 * KIB, "overwritten", False),
     DataFileKind("engine/answered", "URLs that the engine has seen healthy", MIB, "2,000 addresses"),
     DataFileKind("agents/*/key", "an agent's private key", KIB, "written once"),
     _log("agents/*.err", "an agent's log"),

@@ -45,3 +45,15 @@ def test_a_healthy_probe_and_a_closed_incident_get_no_warning(
     state = ScreenState(links={"users>caddy": PROBE}, incident=replace(INCIDENT, closed_ms=2_000))
 
     assert _findings(state, tmp_path, monkeypatch) == []
+
+
+def test_an_installed_engine_that_is_not_running_is_reported(tmp_path, monkeypatch):
+    monkeypatch.setattr(doctor_instance, "SYSTEM", tmp_path)
+    monkeypatch.setattr(doctor_instance.os, "geteuid", lambda: 0)
+    assert not list(doctor_instance.examine_absence())
+
+    (tmp_path / "incident-commander-actuator.service").touch()
+
+    (finding,) = doctor_instance.examine_absence()
+    assert finding.status is DoctorStatus.MISSING
+    assert "systemctl status" in finding.hint
