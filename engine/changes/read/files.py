@@ -272,3 +272,14 @@ def _format_of(path: str, kind: ChangeKind, file: FileContent) -> ContentFormat:
         return ContentFormat.VARIABLES
     is_secret = is_bare_secret and kind is not ChangeKind.UNIT
     return ContentFormat.SECRET if is_secret else ContentFormat.TEXT
+
+
+def real_path(path: str | Path) -> str:
+    """Return ``path`` without symbolic links, or unchanged if it cannot be resolved.
+
+    A script can name any path, and reading a link such as ``/proc/1/exe`` needs root.
+    """
+    try:
+        return os.path.realpath(path)
+    except (OSError, ValueError):
+        return str(path)

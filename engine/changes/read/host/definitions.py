@@ -13,6 +13,7 @@ from engine.changes.host import unit_files
 from engine.changes.host.launch import HostService, Launch
 from engine.changes.host.references import absolute
 from engine.changes.host.servers import options_in
+from engine.changes.read.files import real_path
 from engine.changes.read.host.processes import parent_of, read_process
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
@@ -59,7 +60,7 @@ def read_unit(service: HostService, paths: WatchedPaths, directories: Sequence[s
     if not main:
         return Definition()
     # An alias, such as mysql.service, is a link to the unit whose drop-ins also apply.
-    units = dict.fromkeys((service.unit, posixpath.basename(os.path.realpath(main))))
+    units = dict.fromkeys((service.unit, posixpath.basename(real_path(main))))
     drop_ins: dict[str, str] = {}
     for directory in directories:
         for name in (it for unit in units for it in unit_files.drop_in_names(unit)):
@@ -78,10 +79,8 @@ def read_program(
     for main, is_certain in _supervisor_files(pids, earlier):
         sections = supervisor_files.sections_of(paths.text(main))
         server = supervisor_files.options_of(sections.get("unix_http_server", ""), main)
-        socket = os.path.realpath(absolute(posixpath.dirname(main), server.get("file", "")) or "/")
-        if not sections or not (
-            is_certain or socket == os.path.realpath(service.supervisor_socket)
-        ):
+        socket = real_path(absolute(posixpath.dirname(main), server.get("file", "")) or "/")
+        if not sections or not (is_certain or socket == real_path(service.supervisor_socket)):
             continue
         patterns = supervisor_files.options_of(sections.get("include", ""), main).get("files", "")
         included = [

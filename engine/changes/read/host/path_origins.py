@@ -17,6 +17,7 @@ from engine.changes.access.users import User, controller_of
 from engine.changes.host.launch import Launch, expand_words, parse_variables
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory
+from engine.changes.read.files import real_path
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import open_program
 
@@ -42,7 +43,7 @@ class PathOrigins:
         """Record that ``author`` has named these absolute paths."""
         for path in filter(None, paths):
             self._authors[path] = author and self._authors.get(path, author)
-            real = os.path.realpath(path) if "\0" not in path else path
+            real = real_path(path)
             if real != path and not controller_of([posixpath.dirname(path)]):
                 self._authors.setdefault(real, author)
 
@@ -92,7 +93,7 @@ def _script_text(path: str) -> str:
     """Return the start of a script, or "" for any other file."""
     with suppress(OSError):
         if Path(path).is_file():
-            with open_program(os.path.realpath(path)) as file:
+            with open_program(real_path(path)) as file:
                 if (start := file.read(2)) == b"#!" or path.endswith(".sh"):
                     return (start + file.read(MAX_SCRIPT_BYTES)).decode(errors="replace")
     return ""

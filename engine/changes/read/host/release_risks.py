@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from engine.changes.host.references import is_within
 from engine.changes.observer import Part
+from engine.changes.read.files import real_path
 from engine.changes.read.host import git
 from engine.changes.read.host.private_files import read_private_files
 from engine.changes.read.host.tracked_secrets import tracked_secrets
@@ -63,9 +64,9 @@ def with_checkout_risks(part: Part, earlier: Part | None, paths: WatchedPaths) -
 
 def release_fingerprints(release: str, paths: WatchedPaths) -> dict[str, str]:
     """Return the digest of a release directory's lockfiles, unless it has its own dependencies."""
-    real = os.path.realpath(release)
+    real = real_path(release)
     installed = filter(os.path.isdir, (f"{real}/{it}" for it in _DEPENDENCY_DIRECTORIES))
-    places = [os.path.realpath(it) for it in installed]
+    places = [real_path(it) for it in installed]
     if places and all(is_within(it, real) for it in places):
         return {LOCKFILES: ""}
     files = (paths.read(f"{real}/{it}") for it in paths.names(real) if _LOCKFILE.search(it))

@@ -11,7 +11,7 @@ from engine.changes.access.users import User, writer_of
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory, is_release_link
 from engine.changes.observer import Part
-from engine.changes.read.files import user_name
+from engine.changes.read.files import real_path, user_name
 from engine.changes.read.host import git
 from engine.changes.read.host.release_risks import release_fingerprints, with_checkout_risks
 from engine.changes.read.host.trees import compare_releases
@@ -33,7 +33,7 @@ def find_links(code_paths: Iterable[str]) -> list[str]:
 def _links_in(path: str, depth: int) -> Iterator[str]:
     for step in map(str, (*reversed(Path(path).parents), Path(path))):
         if target := proc.link(step):
-            parent = os.path.realpath(posixpath.dirname(step))
+            parent = real_path(posixpath.dirname(step))
             link, resolved = posixpath.join(parent, Path(step).name), absolute(parent, target)
             if is_release_link(link, resolved):
                 yield link
@@ -50,7 +50,7 @@ def link_beside(directory: str) -> str:
     """
     for release in (Path(directory), *Path(directory).parents[:2]):
         link = str(release.parent.parent / "current")
-        if proc.link(link) and Path(os.path.realpath(link)).parent == release.parent:
+        if proc.link(link) and Path(real_path(link)).parent == release.parent:
             return link
     return ""
 
@@ -59,7 +59,7 @@ def find_checkouts(directories: Iterable[str], paths: WatchedPaths) -> list[str]
     """Return the git checkouts that contain the given directories."""
     found: dict[str, None] = {}
     for directory in directories:
-        real = Path(os.path.realpath(directory))
+        real = Path(real_path(directory))
         for step in filter(is_application_directory, map(str, (real, *real.parents))):
             if paths.watch(f"{step}/.git"):
                 found[step] = None
@@ -157,7 +157,7 @@ def _git_command(checkout: str, observed: User | None) -> tuple[str, ...]:
 
 def runs_from(pids: Sequence[int], link: str) -> bool:
     """Check whether the directory or the executable of one of the processes is in a link's target."""
-    target = os.path.realpath(link)
+    target = real_path(link)
     return any(
         is_within(proc.link(f"/proc/{pid}/{it}"), target) for pid in pids for it in ("cwd", "exe")
     )

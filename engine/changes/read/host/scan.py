@@ -33,7 +33,7 @@ from engine.changes.host.releases import CODE_SUFFIXES, is_application_directory
 from engine.changes.host.servers import Loading, Server, is_general_program, server_of
 from engine.changes.host.sqlite_format import database_names
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.read.files import digest_text, ownership_of, user_name
+from engine.changes.read.files import digest_text, ownership_of, real_path, user_name
 from engine.changes.read.host import git, releases
 from engine.changes.read.host.configuration import (
     ConfigurationSearch,
@@ -398,7 +398,7 @@ class ServiceScan:
         named = references.tokens_of([word for it in self._commands for word in it])
         is_declared = directory in (*named, self._memory.definition.launch.directory)
         if directory and not is_declared and (link := releases.link_beside(directory)):
-            inside = os.path.relpath(directory, posixpath.dirname(os.path.realpath(link)))
+            inside = os.path.relpath(directory, posixpath.dirname(real_path(link)))
             return absolute(link, inside.partition("/")[2])
         return directory
 
@@ -432,7 +432,7 @@ class ServiceScan:
                 k for k, it in earlier.items() if "checkout" in it.restore and k not in checkouts
             ]
         for checkout in checkouts:
-            is_served = any(is_within(os.path.realpath(it), checkout) for it in roots)
+            is_served = any(is_within(real_path(it), checkout) for it in roots)
             part = releases.checkout_part(
                 self.name, checkout, earlier.get(checkout), self.paths, self.user
             )
@@ -440,8 +440,8 @@ class ServiceScan:
         return checkouts
 
     def _is_released(self, path: str, checkouts: Sequence[str]) -> bool:
-        real = os.path.realpath(path)
-        targets = [os.path.realpath(it) for it in self.links]
+        real = real_path(path)
+        targets = [real_path(it) for it in self.links]
         is_older = bool(self.links) and releases.link_beside(real) in self.links
         return is_older or any(is_within(real, it) for it in (*targets, *checkouts))
 
@@ -454,7 +454,7 @@ class ServiceScan:
         )
         seen: set[str] = set()
         for path in filter(None, self.programs):
-            real = os.path.realpath(path)
+            real = real_path(path)
             if real in seen or is_system_path(real) or path in self.search.files:
                 continue
             seen.add(real)
@@ -577,7 +577,7 @@ class ServiceScan:
             restore = {}
         if restore:
             for link in self.links:
-                if is_within(file.real_path, target := os.path.realpath(link)):
+                if is_within(file.real_path, target := real_path(link)):
                     restore["file"] = link + file.real_path[len(target) :]
                     restore["real_path"] = file.real_path
                     # Moving the link back restores the file without a write.

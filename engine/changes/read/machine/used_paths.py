@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from engine.changes.access.users import User, process_user
 from engine.changes.machine.permissions import ENTER, READ, WRITE
+from engine.changes.read.files import real_path
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import mount_of
 from engine.checks.host.read import proc
@@ -55,10 +56,10 @@ def used_paths(target: ServiceTarget, named: Mapping[str, int]) -> dict[str, Nee
     for path, need in (*_of_processes(pids), *((it, Need(bits)) for it, bits in named.items())):
         if not (path.startswith("/") and path.isprintable() and is_local(path)):
             continue
-        if not is_local(real := os.path.realpath(path)):
+        if not is_local(real := real_path(path)):
             continue
         add(real, need)
-        to_link = map(os.path.realpath, PurePosixPath(path).parents) if real != path else ()
+        to_link = map(real_path, PurePosixPath(path).parents) if real != path else ()
         for directory in (*map(str, PurePosixPath(real).parents), *to_link):
             add(directory, Need(ENTER, ENTER if need.callers else 0))
     return needs
