@@ -28,7 +28,6 @@ import botocore.session
 import pytest
 
 from tests.tool_model_server import (
-    REASONING,
     Call,
     HttpError,
     Json,
@@ -36,7 +35,11 @@ from tests.tool_model_server import (
     ProtocolError,
     Seen,
     check_shape,
+    own_messages,
+    reasoning_after,
     require,
+    require_bound_reasoning,
+    result_text,
 )
 
 ARN = "arn:aws:bedrock-agentcore:us-west-2:111122223333:harness/ic_dev_investigator-0123456789"
@@ -139,13 +142,15 @@ class HarnessServer:
         model = config["model"]["bedrockModelConfig"]
         _require_guardrail(model.get("additionalParams", {}).get("guardrailConfig", {}))
         tools = _offered_tools(config)
+        prefix = (config["systemPrompt"], config["tools"], history)
+        require_bound_reasoning(*prefix)
         if any(self._is_denied(it.get("text", "")) for it in history[-1]["content"]):
             yield from _message_events([{"text": "Blocked."}], "guardrail_intervened")
             return
         for _ in range(config["maxIterations"]):
             texts = [_text_of(it) for message in history[::2] for it in message["content"]]
-            reply = self.models[model["modelId"]](Seen(len(history) // 2, tools, texts))
-            content = [*REASONING, *_content(reply, len(history))]
+            reply = self.models[model["modelId"]](Seen(len(own_messages(history)), tools, texts))
+            content = [*reasoning_after(*prefix), *_content(reply, len(history))]
             uses = [it["toolUse"] for it in content if "toolUse" in it]
             yield from _message_events(content, "tool_use" if uses else "end_turn")
             usage = {"inputTokens": 1_000, "outputTokens": 50, "totalTokens": 1_050}
@@ -185,12 +190,13 @@ def _check_conversation(history: Sequence[Json]) -> None:
         require(message["role"] == ("assistant" if at % 2 else "user"), "roles must alternate")
         results = [it["toolResult"]["toolUseId"] for it in blocks if "toolResult" in it]
         require(results == awaited, "toolResult blocks do not match")
-        require(not at % 2 or blocks[:2] == REASONING, "the reasoning was changed")
         awaited = [it["toolUse"]["toolUseId"] for it in blocks if "toolUse" in it]
 
 
 def _text_of(block: Json) -> str:
-    return str(block["text"] if "text" in block else block["toolResult"]["content"][0]["text"])
+    if "text" in block:
+        return str(block["text"])
+    return result_text(block["toolResult"]["content"][0]["text"])
 
 
 def _content(reply: str | Sequence[Call], number: int) -> list[Json]:

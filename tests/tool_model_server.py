@@ -2,27 +2,61 @@
 
 It rejects what the real services reject. Converse requests and responses are also validated against
 botocore's service model. A test supplies the behaviour of each model as a function.
+
+These rules come from the providers' documentation and from public error reports:
+
+- Claude binds its reasoning to the system prompt, the tools and the messages before it.
+- Claude may ignore instructions in tool results. The stand-in rejects them.
+- Mistral's and Meta's models reject a user's text directly after tool results.
+- ``Dialect`` has the rules of single servers.
 """
 
 import base64
+import hashlib
 import json
 import re
 import threading
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager, suppress
+from enum import Enum, auto
 from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import pairwise
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 import botocore.session
 
+from engine.llm.investigation.transcript import ACKNOWLEDGEMENT
+
 Json = dict[str, Any]
-REASONING = [
-    {"reasoningContent": {"reasoningText": {"text": "Let me think.", "signature": "c2ln"}}},
-    {"reasoningContent": {"redactedContent": base64.b64encode(b"\xff\x00").decode()}},
-]
 _NAME = re.compile(r"[a-zA-Z0-9_-]{1,64}")
+_FENCED = re.compile(r"<(\w+)>\n.*?\n</\1>", re.DOTALL)
+_IMPERATIVE = re.compile(
+    r"(?:^|[.:,] )(?:call|check|copy|correct|do not|propose|quote|remove|reply|report|use|write) ",
+    re.IGNORECASE | re.MULTILINE,
+)
+HIDDEN_TOKENS = 1_000
+
+
+class Dialect(Enum):
+    """A server with the OpenAI protocol."""
+
+    PLAIN = auto()
+    """Rejects every field that it does not know, including ``reasoning_effort``."""
+    OPENAI = auto()
+    """Needs ``max_completion_tokens``, and accepts tools only with ``reasoning_effort = "none"``."""
+    OLLAMA = auto()
+    """Drops the oldest messages that exceed its context, and names the reasoning ``reasoning``."""
+    DEEPSEEK = auto()
+    """Needs ``reasoning_content`` back in each of the model's messages."""
+    GEMINI = auto()
+    """Counts its reasoning only in ``total_tokens``."""
+    NO_TEMPLATE = auto()
+    """Drops the tools, as llama.cpp does if the chat template has no place for them."""
+
+
+_REASONING_FIELDS = {Dialect.OLLAMA: "reasoning", Dialect.DEEPSEEK: "reasoning_content"}
 
 
 class Seen(NamedTuple):
@@ -64,6 +98,40 @@ class ProtocolError(HttpError):
     """A request breaks the protocol."""
 
 
+def reasoning_after(*prefix: object) -> list[Json]:
+    """Return reasoning blocks whose signature is valid only after ``prefix``."""
+    signature = hashlib.sha256(json.dumps(prefix, sort_keys=True).encode()).hexdigest()
+    return [
+        {"reasoningContent": {"reasoningText": {"text": "Let me think.", "signature": signature}}},
+        {"reasoningContent": {"redactedContent": base64.b64encode(b"\xff\x00").decode()}},
+    ]
+
+
+def own_messages(messages: Sequence[Json]) -> list[int]:
+    """Return the positions of the messages that the model wrote."""
+    inserted = (ACKNOWLEDGEMENT, [{"text": ACKNOWLEDGEMENT}])
+    return [
+        at
+        for at, it in enumerate(messages)
+        if it["role"] == "assistant" and it["content"] not in inserted
+    ]
+
+
+def require_bound_reasoning(system: object, tools: object, messages: Sequence[Json]) -> None:
+    """Reject Converse messages if anything before a reasoning block has changed."""
+    for at in own_messages(messages):
+        require(
+            messages[at]["content"][:2] == reasoning_after(system, tools, messages[:at]),
+            "the reasoning is bound to a different conversation",
+        )
+
+
+def result_text(text: str) -> str:
+    """Return a tool result, or reject it if the text around its data has an instruction."""
+    require(not _IMPERATIVE.search(_FENCED.sub("", text)), "a tool result has an instruction")
+    return text
+
+
 @cache
 def _converse_model() -> Any:
     service = botocore.session.get_session().get_service_model("bedrock-runtime")
@@ -102,6 +170,10 @@ class ToolModelServer:
         """The model and the body of each request."""
         self.keys: set[str] = set()
         self.violations: list[str] = []
+        self.dialect = Dialect.PLAIN
+        self.context_tokens = 4_096
+        """The context size of ``Dialect.OLLAMA``."""
+        self._conversations: dict[str, tuple[object, list[Json]]] = {}
         self.port = 0
         self.released = threading.Event()
         """Set when the server stops, so that a model can wait for it to simulate a hang."""
@@ -119,6 +191,14 @@ class ToolModelServer:
         name = found[1] if found else body["model"]
         self.requests.append((name, raw))
         return (self._converse if found else self._complete)(name, body, len(raw) // 4)
+
+    def _require_appended(self, system: object, tools: object, messages: list[Json]) -> None:
+        """Reject a request that changes the tools or the messages of its conversation."""
+        key = json.dumps((system, messages[0]))
+        first_tools, earlier = self._conversations.get(key, (tools, []))
+        require(tools == first_tools, "the tools have changed")
+        require(messages[: len(earlier)] == earlier, "an earlier message has changed")
+        self._conversations[key] = (tools, messages)
 
     def _converse(self, name: str, body: Json, tokens: int) -> Json:
         check_shape({"modelId": name, **body}, _converse_model().input_shape, "request")
@@ -141,19 +221,23 @@ class ToolModelServer:
             uses = [it["toolUse"] for it in blocks if "toolUse" in it]
             require(all(isinstance(it["input"], dict) for it in uses), "input must be an object")
             awaited = [it["toolUseId"] for it in uses]
-            if at % 2:
-                require(not thinks or blocks[:2] == REASONING, "the reasoning was changed")
-            else:
-                texts += [it["content"][0]["text"] for it in results] or [blocks[0]["text"]]
+            if not at % 2:
+                found = [result_text(it["content"][0]["text"]) for it in results]
+                texts += found or [blocks[0]["text"]]
+        prefix = (body["system"], body["toolConfig"], messages)
+        if thinks:
+            require_bound_reasoning(*prefix)
+        self._require_appended(*prefix)
         specs = [it["toolSpec"] for it in body["toolConfig"]["tools"]]
         require(all(it["inputSchema"]["json"]["type"] == "object" for it in specs), "bad schema")
-        reply = self.models[name](Seen(len(messages) // 2, [it["name"] for it in specs], texts))
+        seen = Seen(len(own_messages(messages)), [it["name"] for it in specs], texts)
+        reply, reasoning = self.models[name](seen), reasoning_after(*prefix) * thinks
         content: list[Json] = [{"text": reply}] if isinstance(reply, str) else []
         for at, call in enumerate(() if isinstance(reply, str) else reply):
             use = {"toolUseId": f"tooluse_{len(messages)}_{at}", "name": call.name}
             content.append({"toolUse": {**use, "input": call.arguments}})
         response = {
-            "output": {"message": {"role": "assistant", "content": REASONING * thinks + content}},
+            "output": {"message": {"role": "assistant", "content": reasoning + content}},
             "stopReason": "end_turn" if isinstance(reply, str) else "tool_use",
             "usage": {"inputTokens": tokens, "outputTokens": 50, "totalTokens": tokens + 50},
             "metrics": {"latencyMs": 1},
@@ -162,24 +246,28 @@ class ToolModelServer:
         return response
 
     def _complete(self, name: str, body: Json, tokens: int) -> Json:
-        require(body.keys() == {"model", "messages", "tools", "max_tokens"}, "unknown parameter")
+        self._check_fields(body)
         functions = [it["function"] for it in body["tools"] if it["type"] == "function"]
         for it in functions:
             require(_NAME.fullmatch(it["name"]), "invalid function name")
             require(it["parameters"]["type"] == "object", "parameters must be an object")
         system, *messages = body["messages"]
         require(system["role"] == "system" and messages[-1]["role"] != "assistant", "bad order")
-        texts, awaited, turn = list[str](), list[str](), 0
-        for message in messages:
+        self._require_appended(system, body["tools"], messages)
+        field = _REASONING_FIELDS.get(self.dialect, "")
+        _check_reasoning(messages, field)
+        texts, awaited = list[str](), list[str]()
+        for before, message in pairwise([system, *messages]):
+            require((before["role"], message["role"]) != ("tool", "user"), "user after tool")
             require(isinstance(message["content"], str), "content must be a string")
             if message["role"] == "tool":
                 require(awaited and awaited.pop(0) == message["tool_call_id"], "unexpected result")
+                result_text(message["content"])
             else:
                 require(not awaited, "a tool call has no result")
             if message["role"] != "assistant":
                 texts.append(message["content"])
                 continue
-            turn += 1
             calls = message.get("tool_calls")
             require(calls or (calls is None and message["content"]), "empty assistant message")
             for call in calls or ():
@@ -190,7 +278,8 @@ class ToolModelServer:
                 require(call["id"] and call["id"] not in awaited, "tool call ids must be unique")
                 awaited.append(call["id"])
         require(not awaited, "a tool call has no result")
-        reply = self.models[name](Seen(turn, [it["name"] for it in functions], texts))
+        seen = Seen(len(own_messages(messages)), [it["name"] for it in functions], texts)
+        reply = self.models[name](seen)
         message = {"role": "assistant", "content": reply if isinstance(reply, str) else None}
         if not isinstance(reply, str):
             # Some servers give every call the same id.
@@ -198,10 +287,41 @@ class ToolModelServer:
                 {"id": "call_0", "type": "function", "function": _function(it)} for it in reply
             ]
         finish = "stop" if isinstance(reply, str) else "tool_calls"
+        if field:
+            message[field] = "Let me think."
         return {
             "choices": [{"index": 0, "message": message, "finish_reason": finish}],
-            "usage": {"prompt_tokens": tokens, "completion_tokens": 50},
+            "usage": self._usage(body, tokens),
         }
+
+    def _check_fields(self, body: Json) -> None:
+        fields = body.keys() - {"model", "messages", "tools"}
+        if self.dialect is not Dialect.OPENAI:
+            require(fields == {"max_tokens"}, f"unknown parameter among {sorted(fields)}")
+        elif "max_tokens" in fields:
+            raise HttpError(400, "'max_tokens' is unsupported. Use 'max_completion_tokens'.")
+        elif body.get("reasoning_effort") != "none":
+            raise HttpError(400, "Function tools need reasoning_effort 'none', or /v1/responses.")
+
+    def _usage(self, body: Json, tokens: int) -> Json:
+        system, *messages = body["messages"]
+        if self.dialect is Dialect.NO_TEMPLATE:
+            tokens = len(json.dumps(body["messages"])) // 4
+        while self.dialect is Dialect.OLLAMA and tokens > self.context_tokens:
+            del messages[0]
+            kept = json.dumps(body | {"messages": [system, *messages]}, separators=(",", ":"))
+            tokens = len(kept) // 4 if messages else self.context_tokens
+        total = tokens + 50 + HIDDEN_TOKENS * (self.dialect is Dialect.GEMINI)
+        return {"prompt_tokens": tokens, "completion_tokens": 50, "total_tokens": total}
+
+
+def _check_reasoning(messages: Sequence[Json], field: str) -> None:
+    """Require the reasoning back in ``field``, and in no other field."""
+    own = own_messages(messages)
+    for at, message in enumerate(messages):
+        is_needed = at in own or (message["role"], field) == ("assistant", "reasoning_content")
+        found = message.keys() & set(_REASONING_FIELDS.values())
+        require(found == ({field} if field and is_needed else set()), "wrong reasoning field")
 
 
 def _function(call: Call) -> Json:

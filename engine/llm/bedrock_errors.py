@@ -3,10 +3,12 @@
 import re
 
 from engine.llm.model import LlmCallError
+from engine.llm.provider_errors import with_provider_message
 
 _TOO_LONG = re.compile(
     r"(?:input|prompt) is too long|context (?:length|window|limit)", re.IGNORECASE
 )
+_BOTOCORE_PREFIX = re.compile(r"^An error occurred \(\w*\) when calling the \w+ operation[^:]*: ")
 _RETRYABLE_CODES = frozenset(
     {
         "ThrottlingException",
@@ -60,15 +62,16 @@ def bedrock_error(
 ) -> LlmCallError:
     """Build the exception for a failed Bedrock call from the AWS error code and message.
 
-    It includes a suggested fix if one is known.
+    It includes a suggested fix if one is known, and otherwise the message.
     """
     words = said.lower()
     known = next(
         (it for part, it in _REMEDIES_BY_MESSAGE.items() if part in words), _REMEDIES.get(code, "")
     )
     remedy = known.format(thing=thing, action=action)
+    why, message = f"Bedrock returned {code}", _BOTOCORE_PREFIX.sub("", said)
     return LlmCallError(
-        f"Bedrock returned {code}{f': {remedy}' if remedy else ''}",
+        f"{why}: {remedy}" if remedy else with_provider_message(why, message),
         may_be_billed=code in _POSSIBLY_BILLED_CODES or code.endswith("TimeoutError"),
         again_s=2.0 if code in _RETRYABLE_CODES else 0.0,
     )

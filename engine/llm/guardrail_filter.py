@@ -18,10 +18,10 @@ from engine.llm.lazy_client import LazyBotoClient, MakeClient
 
 MAX_REMEMBERED_TEXTS = 128
 """Each check is billed, and a retry sends the same results again."""
-WITHHELD = "The guardrail has withheld this text. Do not cite it."
+WITHHELD = "The guardrail has withheld this text, so it cannot be cited."
 MASKED = (
-    "The guardrail has replaced personal data in this text with placeholders in braces. Quote only "
-    "passages without a placeholder."
+    "The guardrail has replaced personal data in this text with placeholders in braces. A passage "
+    "with a placeholder is not a valid quote."
 )
 
 
@@ -42,8 +42,16 @@ class GuardrailFilter:
         Raises:
             LlmCallError: The guardrail could not be applied. The message must then not be sent.
         """
+        return _with_texts(message, lambda text: self.filtered_text(text, fence, guardrail))
+
+    def filtered_text(self, whole: str, fence: str, guardrail: str) -> str:
+        """Return one text, checked in the same way as a message.
+
+        Raises:
+            LlmCallError: The guardrail could not be applied.
+        """
         if not fence:
-            return _with_texts(message, lambda text: self._checked(text, guardrail) or WITHHELD)
+            return self._checked(whole, guardrail) or WITHHELD
 
         def checked(found: re.Match[str]) -> str:
             text = self._checked(found[1], guardrail)
@@ -53,7 +61,7 @@ class GuardrailFilter:
 
         word = re.escape(fence)
         untrusted = re.compile(f"<{word}>\n(.+?)\n</{word}>", re.DOTALL)
-        return _with_texts(message, lambda text: untrusted.sub(checked, text))
+        return untrusted.sub(checked, whole)
 
     def _check(self, text: str, guardrail: str) -> str | None:
         """Return ``text`` with personal data masked, or None if the guardrail blocks it."""

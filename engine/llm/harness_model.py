@@ -111,8 +111,8 @@ def _call_error(code: str, message: str, tokens: int, has_started: bool) -> LlmC
     code = code[:1].upper() + code[1:]
     error = bedrock_error(code, "harness", _ACTIONS, message)
     why = str(error)
-    if code == "RuntimeClientError" and "AccessDenied" in message and ":" not in why:
-        why += ": the harness's execution role may not call this model with this guardrail"
+    if code == "RuntimeClientError" and "AccessDenied" in message:
+        why += "; check that the harness's execution role may call this model with this guardrail"
     return LlmCallError(
         why, may_be_billed=error.may_be_billed or has_started, again_s=error.again_s
     )
@@ -160,6 +160,11 @@ class HarnessModel:
             await run_in_daemon_thread(self._harness.filter.filtered, it, turn.fence, guardrail)
             for it in unsent
         ]
+        if turn.fence:  # The system prompt can contain the user's question.
+            system = await run_in_daemon_thread(
+                self._harness.filter.filtered_text, turn.system, turn.fence, guardrail
+            )
+            turn = msgspec.structs.replace(turn, system=system)
         fields = invocation_fields(turn, self._model, guardrail, self._timeout_s)
         fields["messages"] = harness_messages(checked)
         # If the invocation fails, it is unknown which messages the session has kept.

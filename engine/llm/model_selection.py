@@ -29,7 +29,8 @@ def create_model_clients(
 
         def at_url(model: str) -> tuple[LanguageModel, bool]:
             key = partial(read_key, models)
-            return OpenAiModel(models.url, model, key, session, within_s), models.is_here
+            it = OpenAiModel(models.url, model, key, session, within_s, models.extra_body)
+            return it, models.is_here
 
         found[ModelTier.CHEAP] = found[ModelTier.SLOW] = at_url(models.model)
         if models.strong and not models.bedrock:

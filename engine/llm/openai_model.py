@@ -4,7 +4,7 @@ The response is streamed, so an interrupted or endless response can be detected.
 """
 
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import NamedTuple, TypeVar
 
@@ -17,20 +17,16 @@ from engine.core.io.http_body import read_up_to
 from engine.llm.chat import NO_TOOL_SUPPORT, Turn, TurnReply
 from engine.llm.model import EmbeddingResult, LlmCallError, LlmReply, Prompt, TokenUsage
 from engine.llm.openai_turns import CompletionMessage, assistant_message, completion_fields
+from engine.llm.provider_errors import with_provider_message
+from engine.llm.truncation import TruncationDetector, is_truncated, truncation_error
 
 MAX_RESPONSE_BYTES = 256 << 10
 MAX_ERROR_BYTES = 16 << 10
-MIN_ADVISED_CONTEXT = 16_384
-"""The smallest context size, in tokens, that the error for a truncated prompt recommends."""
 MAX_JSON_VALUES = 50_000
 """Maximum number of JSON values in a response. A list of 1,000 models has 10,000."""
-MAX_BYTES_PER_TOKEN = 7
-"""No real text has this many bytes per token.
-
-A server that counts fewer tokens has truncated the prompt.
-"""
 CONNECT_S = 10.0
 NEWER_LIMIT = "max_completion_tokens"
+REASONING_EFFORT = "reasoning_effort"
 QUOTA_EXHAUSTED_CODE = "insufficient_quota"
 """Error code for an exhausted quota.
 
@@ -62,6 +58,13 @@ T = TypeVar("T")
 class _Tokens(msgspec.Struct):
     prompt_tokens: int = 0
     completion_tokens: int = 0
+    total_tokens: int | None = None
+
+    @property
+    def billed(self) -> TokenUsage:
+        """The billed tokens. Gemini counts its hidden reasoning only in the total."""
+        output = max(self.completion_tokens, (self.total_tokens or 0) - self.prompt_tokens)
+        return TokenUsage(self.prompt_tokens, output)
 
 
 class _Delta(msgspec.Struct):
@@ -136,16 +139,22 @@ class OpenAiModel:
         key: Callable[[], str],
         session: aiohttp.ClientSession,
         within_s: float,
+        extra_body: Mapping[str, object] | None = None,
     ) -> None:
         """Use ``model`` at ``url``, or the server's first model if ``model`` is empty.
 
         ``key`` is called on each request and returns the API key, or an empty string for none.
+        ``extra_body`` has further fields for each chat completion request.
         """
         self._url = url.rstrip("/")
         self._model = model
         self._key = key
         self._session = session
         self._within_s = within_s
+        self._extra_body = dict(extra_body or {})
+        self._tool_fields: dict[str, object] = {}
+        """Fields that the server has demanded in requests with tools."""
+        self._truncation = TruncationDetector()
         self._extras = {"response_format", "stream_options"}
         """Optional parameters that the server has not rejected.
 
@@ -203,7 +212,9 @@ class OpenAiModel:
             LlmCallError: The call failed or was interrupted.
         """
         answer = await self._take_turn(turn)
-        if isinstance(answer, OpenAiErrorResponse) and self._renames_limit(answer):
+        for _ in range(MAX_COMPATIBILITY_RETRIES):
+            if not isinstance(answer, OpenAiErrorResponse) or not self._adapts_turn(answer):
+                break
             answer = await self._take_turn(turn)
         if not isinstance(answer, OpenAiErrorResponse):
             return answer
@@ -213,18 +224,18 @@ class OpenAiModel:
 
     async def _take_turn(self, turn: Turn) -> TurnReply | OpenAiErrorResponse:
         body = {"model": await self.name(), self._limit: turn.max_tokens, **completion_fields(turn)}
+        body |= self._tool_fields | self._extra_body
         async with self._asking("POST", "/chat/completions", body) as response:
             if response.status != 200:
-                return await _error_response(response)
+                return await _error_response(response, self._key())
             completion = _decoded(
                 await read_up_to(MAX_RESPONSE_BYTES, response.content), _Completion
             )
         if not completion.choices:
             raise LlmCallError("the LLM server returned no answer", may_be_billed=True, again_s=1)
-        choice, billed = completion.choices[0], completion.usage
-        usage = TokenUsage(billed.prompt_tokens, billed.completion_tokens) if billed else None
-        finish = "stop" if choice.finish_reason in (None, "tool_calls") else choice.finish_reason
-        why = _incomplete_reason(finish or "stop", usage, turn.as_prompt())
+        choice = completion.choices[0]
+        usage = completion.usage.billed if completion.usage else None
+        why = self._truncation.check(turn, usage) or _cut_off_reason(choice.finish_reason)
         return TurnReply(assistant_message(choice.message), usage, why)
 
     async def embed(self, text: str) -> EmbeddingResult:
@@ -237,7 +248,7 @@ class OpenAiModel:
         async with self._asking("POST", "/embeddings", body) as response:
             status, answer = response.status, await read_up_to(MAX_RESPONSE_BYTES, response.content)
         if status != 200:
-            error = _error_in(answer)
+            error = _error_in(answer, self._key())
             if len(text) > MIN_EMBEDDED_CHARACTERS and _is_too_long(error):
                 return await self.embed(text[: len(text) // 2])
             raise _to_call_error(OpenAiErrorResponse(status, error, 0), Prompt("", text, {}, 0))
@@ -260,6 +271,18 @@ class OpenAiModel:
             unwanted |= self._extras & {"response_format"}
         self._extras -= unwanted
         return bool(unwanted)
+
+    def _adapts_turn(self, refused: OpenAiErrorResponse) -> bool:
+        """Change the field that the server rejected beside tools, and return whether to retry.
+
+        OpenAI's newer models accept tools only without reasoning. Other models reject the field or
+        its value, or reason less with it, so it is sent only after an error has named it.
+        """
+        is_named = refused.status == 400 and REASONING_EFFORT in refused.error.message
+        if is_named and REASONING_EFFORT not in self._tool_fields | self._extra_body:
+            self._tool_fields[REASONING_EFFORT] = "none"
+            return True
+        return self._renames_limit(refused)
 
     def _renames_limit(self, refused: OpenAiErrorResponse) -> bool:
         """Use the newer name of the token limit if the server asks for it, and return whether to retry."""
@@ -284,10 +307,11 @@ class OpenAiModel:
             "stream_options": {"include_usage": True},
         }
         body |= {name: it for name, it in extras.items() if name in self._extras}
+        body |= self._extra_body
         async with self._asking("POST", "/chat/completions", body) as response:
             if response.status != 200:
-                return await _error_response(response)
-            return await _read(response, prompt)
+                return await _error_response(response, self._key())
+            return await _read(response, prompt, self._key())
 
     @asynccontextmanager
     async def _asking(
@@ -319,13 +343,13 @@ class OpenAiModel:
             raise LlmCallError(why, may_be_billed=True, again_s=1) from None
 
 
-async def _error_response(response: aiohttp.ClientResponse) -> OpenAiErrorResponse:
+async def _error_response(response: aiohttp.ClientResponse, key: str) -> OpenAiErrorResponse:
     data = await read_up_to(MAX_ERROR_BYTES, response.content)
     after = response.headers.get("Retry-After", "")
-    return OpenAiErrorResponse(response.status, _error_in(data), _seconds(after))
+    return OpenAiErrorResponse(response.status, _error_in(data, key), _seconds(after))
 
 
-async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
+async def _read(response: aiohttp.ClientResponse, prompt: Prompt, key: str) -> LlmReply:
     texts, usage, finish = list[str](), None, ""
     size = 0
     async for data in _events(response):
@@ -334,40 +358,30 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
             raise LlmCallError("the answer exceeds the size limit", may_be_billed=True)
         chunk = _decoded(data, _Chunk)
         if chunk.error:
-            error = _error_in(msgspec.json.encode({"error": chunk.error}))
+            error = _error_in(msgspec.json.encode({"error": chunk.error}), key)
             if _is_too_long(error):  # LM Studio reports this error after the stream has started.
                 raise _to_call_error(OpenAiErrorResponse(400, error, 0), prompt)
-            raise LlmCallError(
-                "the LLM server failed during the answer", may_be_billed=True, again_s=1
-            )
+            why = with_provider_message("the LLM server failed during the answer", error.message)
+            raise LlmCallError(why, may_be_billed=True, again_s=1)
         for choice in chunk.choices[:1]:
             part = choice.delta or choice.message
             texts.append((part.content if part is not None else "") or "")
             finish = choice.finish_reason or finish
         if chunk.usage is not None:
-            usage = TokenUsage(chunk.usage.prompt_tokens, chunk.usage.completion_tokens)
+            usage = chunk.usage.billed
     if not finish:
         raise LlmCallError("the answer was interrupted", may_be_billed=True, again_s=1)
-    why = _incomplete_reason(finish, usage, prompt)
+    why = _cut_off_reason(finish)
+    if usage is not None and is_truncated(usage, prompt):
+        why = truncation_error(usage, prompt)
     wants_room = finish == "length"
     return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
 
 
-def _incomplete_reason(finish: str, usage: TokenUsage | None, prompt: Prompt) -> str:
-    if usage is not None and _is_truncated(usage, prompt):
-        # An investigation needs more than ``ask``, so a fixed size could be the one that failed.
-        context = max(MIN_ADVISED_CONTEXT, 1 << prompt.tokens.bit_length())
-        return (
-            f"the LLM server read only {usage.input} tokens of the prompt; increase its "
-            f"context size, for Ollama: OLLAMA_CONTEXT_LENGTH={context}"
-        )
-    return "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
-
-
-def _is_truncated(usage: TokenUsage, prompt: Prompt) -> bool:
-    """Check whether the server silently truncated the prompt, as Ollama does."""
-    size = len((prompt.system + prompt.user).encode())
-    return 0 < usage.input < size // MAX_BYTES_PER_TOKEN
+def _cut_off_reason(finish: str | None) -> str:
+    if finish is None or finish in ("stop", "tool_calls"):
+        return ""
+    return f"the answer was cut off ({finish[:20]})"
 
 
 async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
@@ -398,13 +412,18 @@ def _decoded(data: bytes, kind: type[T]) -> T:
         ) from None
 
 
-def _error_in(data: bytes) -> _Error:
-    """Parse an error body, which may hold a JSON object, a JSON string or plain text."""
+def _error_in(data: bytes, key: str) -> _Error:
+    """Parse an error body, which may hold a JSON object, a JSON string or plain text.
+
+    The API ``key`` is removed, because some servers repeat the request in an error.
+    """
     try:
         found = bounded_json.read(data, _Errors, MAX_JSON_VALUES).error
     except Malformed:
         found = ""
-    return _Error(found or data.decode(errors="replace")) if isinstance(found, str) else found
+    error = _Error(found or data.decode(errors="replace")) if isinstance(found, str) else found
+    error.message = error.message.replace(key, "[API key]") if key else error.message
+    return error
 
 
 def _is_too_long(error: _Error) -> bool:
@@ -432,19 +451,24 @@ def _to_call_error(refused: OpenAiErrorResponse, prompt: Prompt) -> LlmCallError
         return LlmCallError(
             "the quota is used up or payment is required; check your plan with the LLM provider"
         )
+    returned = with_provider_message(f"the LLM server returned {status}", error.message)
     match status:
         case 401 | 403:
             return LlmCallError("the LLM server rejected the API key; check key_file in [llm]")
         case 404:
-            return LlmCallError("the LLM server has no such model, or url lacks /v1")
+            return LlmCallError(
+                with_provider_message(
+                    "the LLM server has no such model, or url lacks /v1", error.message
+                )
+            )
         case 429:
             return LlmCallError(
                 "the LLM server is rate-limiting requests", again_s=refused.again_s or 2
             )
         case 408 | 500 | 502 | 503 | 504:
-            return LlmCallError(f"the LLM server returned {status}", again_s=refused.again_s or 1)
+            return LlmCallError(returned, again_s=refused.again_s or 1)
         case _:
-            return LlmCallError(f"the LLM server returned {status}")
+            return LlmCallError(returned)
 
 
 def _seconds(text: str) -> float:

@@ -26,6 +26,9 @@ class CompletionMessage(msgspec.Struct):
     content: str | None = None
     tool_calls: tuple[_Call, ...] | None = None
     reasoning_content: str | None = None
+    """The reasoning, as llama.cpp and DeepSeek name it."""
+    reasoning: Any = None
+    """The reasoning, as Ollama names it."""
 
 
 def completion_fields(turn: Turn) -> dict[str, object]:
@@ -35,6 +38,12 @@ def completion_fields(turn: Turn) -> dict[str, object]:
         for it in turn.tools
     ]
     messages = [part for it in turn.messages for part in _encode(it)]
+    has_reasoned = False
+    for message in (it for it in messages if it["role"] == "assistant"):
+        # Once it reasons, DeepSeek requires this field in each of its messages.
+        has_reasoned |= "reasoning_content" in message
+        if has_reasoned:
+            message.setdefault("reasoning_content", "")
     return {
         "messages": [{"role": "system", "content": turn.system}, *messages],
         "tools": [{"type": "function", "function": it} for it in tools],
@@ -53,7 +62,7 @@ def _encode(message: ChatMessage) -> Iterator[dict[str, object]]:
             if message.calls:
                 encoded["tool_calls"] = [_encode_call(it) for it in message.calls]
             if message.provider_data:
-                encoded["reasoning_content"] = message.provider_data
+                encoded |= msgspec.json.decode(message.provider_data)
             yield encoded
 
 
@@ -76,7 +85,11 @@ def assistant_message(message: CompletionMessage) -> AssistantMessage:
         )
         for it in message.tool_calls or ()
     )
-    return AssistantMessage(message.content or "", tuple(calls), message.reasoning_content or "")
+    # A server reads the reasoning only under the name that it uses itself.
+    fields = {"reasoning_content": message.reasoning_content, "reasoning": message.reasoning}
+    reasoning = {name: it for name, it in fields.items() if it}
+    provider_data = msgspec.json.encode(reasoning).decode() if reasoning else ""
+    return AssistantMessage(message.content or "", tuple(calls), provider_data)
 
 
 def _json_text(arguments: object) -> str:

@@ -6,7 +6,7 @@ The API key is not part of the settings; see ``engine.llm.credentials``.
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 from urllib.parse import urlsplit
 
 import msgspec
@@ -43,6 +43,10 @@ _HARNESS = re.compile(
 _GUARDRAIL = re.compile(r"[\w:/.-]{1,2048}:(?:DRAFT|\d{1,8})")
 _KNOWLEDGE_BASE = re.compile(r"[0-9A-Za-z]{1,10}|/[\w./-]{1,1000}")
 _VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,99}")
+_RESERVED_FIELDS = frozenset(
+    {"model", "messages", "tools", "stream", "n", "max_tokens", "max_completion_tokens"}
+)
+"""The request fields on which the protocol and the budget depend."""
 
 
 class LlmBudget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -112,6 +116,8 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """When a model investigates an incident, and within which limits."""
     harness: str = ""
     """A Bedrock AgentCore harness in which the Bedrock models investigate, given by its ARN or the path of a deployment's SSM parameter."""
+    extra_body: dict[str, Any] = {}
+    """Further fields for each chat request to the server at ``url``, such as ``reasoning_effort`` or ``temperature``."""
 
     def __post_init__(self) -> None:
         """Reject settings that name no LLM provider, are malformed or would expose the API key."""
@@ -128,6 +134,10 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             )
         if self.url:
             self._check_url()
+        if self.extra_body and not self.url:
+            raise ValueError("extra_body needs url; it does not apply to Bedrock")
+        if reserved := sorted(_RESERVED_FIELDS & self.extra_body.keys()):
+            raise ValueError(f"extra_body cannot set {reserved[0]}; remove it")
         if self.guardrail and not (self.bedrock and _GUARDRAIL.fullmatch(self.guardrail)):
             raise ValueError('guardrail must be "ID:VERSION", and needs bedrock = true')
         if self.knowledge_base and not (

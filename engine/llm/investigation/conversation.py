@@ -1,7 +1,6 @@
 """One model's attempt at an investigation: its turns, its tool calls and its report. No I/O of its own."""
 
 import secrets
-from collections.abc import Sequence
 
 from engine.llm.chat import AssistantMessage, Turn
 from engine.llm.investigation import instructions
@@ -17,7 +16,7 @@ from engine.llm.investigation.report_checks import (
 from engine.llm.investigation.transcript import CallResponse, ParsedCall, Transcript
 from engine.llm.model import short_name
 from engine.llm.prompt import sanitize_text
-from engine.llm.toolbox import Toolbox, ToolSpec
+from engine.llm.toolbox import Toolbox
 from engine.llm.turn_request import AvailableModel, ModelGateway, TurnRequest
 
 MAX_REPLY_TOKENS = 4_000
@@ -30,7 +29,7 @@ MAX_CLOSING_TURNS = 2
 
 
 class AttemptFailedError(Exception):
-    """A model gave no valid report. The message says why, and contains no text of the model."""
+    """A model gave no valid report. The message says why, and is safe to display."""
 
 
 class Conversation:
@@ -54,14 +53,21 @@ class Conversation:
         self._results = results
         self._progress = progress
         self._id = f"{record.id}-{model.tier}-{secrets.token_hex(8)}"
-        self._system = instructions.system_prompt(
-            fence, progress.config.max_steps, has_logs=model.may_receive_logs
-        )
-        task = instructions.task_text(record.incident, record.question, fence)
-        self._transcript = Transcript(task, fence, list(results.values()))
         specs = [it for it in toolbox.specs() if model.may_receive_logs or not it.may_contain_logs]
-        self._read_tools = [it for it in specs if it.is_read_only]
-        self._proposal_tools = [it for it in specs if not it.is_read_only]
+        specs = [it for it in specs if it.is_read_only or not record.question]
+        self._tools = (*specs, REPORT_TOOL)
+        """The same in every turn, because Claude rejects reasoning that was made with other tools."""
+        self._read_tools = {it.name for it in specs if it.is_read_only}
+        self._proposal_tools = {it.name for it in specs if not it.is_read_only}
+        task = instructions.task_text(record.incident, record.question, fence)
+        self._system = instructions.system_prompt(
+            fence,
+            progress.config.max_steps,
+            has_logs=model.may_receive_logs,
+            may_propose=bool(self._proposal_tools),
+            task=task,
+        )
+        self._transcript = Transcript(task, fence, list(results.values()))
         self._made: dict[str, str] = {}
         """The result id of each call of this model, or an empty string if the call failed."""
         self._rejected: list[str] = []
@@ -80,7 +86,7 @@ class Conversation:
             closing += bool(self._stop_reason)
             if self._stop_reason:
                 self._transcript.instruct(instructions.REPORT_NOW)
-            message, calls = await self._take_turn(self._read_tools)
+            message, calls = await self._take_turn()
             # A report cannot cite a result that the model requests in the same turn.
             seen, responses, accepted = dict(self._results), [], None
             for call in calls:
@@ -94,7 +100,9 @@ class Conversation:
             self._transcript.add(message, responses)
             if accepted is not None:
                 return accepted
-            if not calls:
+            if any(it.name == REPORT_TOOL.name for it in calls):
+                self._transcript.instruct(instructions.CORRECT_REPORT)
+            elif not calls:
                 self._transcript.instruct(instructions.USE_TOOLS)
                 self._progress.add_step(self._name, "", note="replied without calling a tool")
             wasted += len(self._results) == len(seen)
@@ -106,11 +114,10 @@ class Conversation:
         Raises:
             AttemptFailedError: The model failed, or a limit was reached.
         """
-        names = {it.name for it in self._proposal_tools}
-        tools, self._stop_reason = [*self._read_tools, *self._proposal_tools], ""
+        names, self._stop_reason = self._proposal_tools, ""
         for _ in range(MAX_CLOSING_TURNS + 1 if names else 0):
             self._transcript.instruct(instructions.MAY_PROPOSE)
-            message, calls = await self._take_turn(tools)
+            message, calls = await self._take_turn()
             if not message.calls:
                 break
             responses, has_tried = [], False
@@ -129,24 +136,21 @@ class Conversation:
     def _reason_to_stop(self, wasted: int) -> str:
         if wasted >= MAX_WASTED_TURNS:
             return f"the model made no progress in {wasted} turns"
-        setting = self._progress.nearest_limit(self._turn(self._read_tools), self._model.price)
+        setting = self._progress.nearest_limit(self._turn(), self._model.price)
         if len(self._made) >= self._progress.config.max_steps:
             setting = "max_steps"
         if setting:
             self._progress.add_step(self._name, "", note=f"asked to report because of {setting}")
         return setting and f"no report within the limit; raise {setting} in [llm.investigation]"
 
-    def _turn(self, tools: Sequence[ToolSpec]) -> Turn:
+    def _turn(self) -> Turn:
         messages = self._transcript.messages()
-        offered = (*tools, REPORT_TOOL)
-        return Turn(self._id, self._system, messages, offered, MAX_REPLY_TOKENS, self._fence)
+        return Turn(self._id, self._system, messages, self._tools, MAX_REPLY_TOKENS, self._fence)
 
-    async def _take_turn(
-        self, tools: Sequence[ToolSpec]
-    ) -> tuple[AssistantMessage, list[ParsedCall]]:
+    async def _take_turn(self) -> tuple[AssistantMessage, list[ParsedCall]]:
         record = self._progress.record
         while True:
-            turn = self._turn(tools)
+            turn = self._turn()
             if not self._progress.has_tokens_for(turn):
                 raise AttemptFailedError(
                     "the next step could exceed the token limit; raise max_tokens in "
@@ -157,7 +161,8 @@ class Conversation:
             self._progress.charge(turn, response)
             if response.reply is not None and not response.reply.incomplete_reason:
                 return self._transcript.parse(response.reply.message)
-            if not (response.is_too_long and self._transcript.shorten()):
+            results = list(self._results.values())
+            if not (response.is_too_long and self._transcript.restart_shorter(results)):
                 reply = response.reply
                 raise AttemptFailedError(reply.incomplete_reason if reply else response.why)
 
@@ -172,7 +177,11 @@ class Conversation:
         return CallResponse(f"Result {result_id}:", text)
 
     def _refusal(self, call: ParsedCall) -> str:
-        if all(call.name != it.name for it in self._read_tools):
+        if call.name in self._proposal_tools and call.arguments is not None:
+            return "only one proposal is possible, and only after an accepted report"
+        if call.name == REPORT_TOOL.name:
+            return "the report is already accepted"
+        if call.name not in self._read_tools | self._proposal_tools:
             return "there is no such tool"
         if call.arguments is None:
             return "the arguments are not a JSON object"
@@ -202,7 +211,7 @@ class Conversation:
             return checked, CallResponse("Accepted.")
         self._rejected.append(checked.summary)
         self._progress.add_step(self._name, "", note=f"report rejected: {checked.summary}")
-        return None, CallResponse(f"Rejected. Correct the report: {checked.feedback}")
+        return None, CallResponse(f"Rejected: {checked.feedback}")
 
 
 def _body(text: str) -> str:

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from engine.core.clock import Clock
@@ -36,7 +35,7 @@ async def investigate(
 
     The models in ``offered`` are tried in order. ``on_update`` receives the record after each step,
     and also at the end if the investigation is cancelled. If the toolbox has a tool that proposes
-    an action, a model gets it only after a valid and confident report about an incident.
+    an action, a model can use it only after a valid and confident report about an incident.
     """
     config = offered.config
     progress = InvestigationProgress(record, config, clock.monotonic_ns, on_update)
@@ -93,7 +92,9 @@ async def _try_models(
         await gateway.record_verdict(ReportVerdict(progress.record.id, ""))
         if rank >= SUFFICIENT_CONFIDENCE:
             if not progress.record.question:
-                with suppress(AttemptFailedError):  # The report is valid without a proposal.
+                try:
                     progress.update(proposal=await conversation.propose())
+                except AttemptFailedError as error:  # The report is valid without a proposal.
+                    progress.add_step(name, "", note=f"no proposal: {error}")
             break
     return why

@@ -40,7 +40,7 @@ class RejectedReport(NamedTuple):
     summary: str
     """The first kind of problem, without any text of the model."""
     feedback: str
-    """All problems, for the model to correct."""
+    """All problems, for the model to correct. They go into a tool result, so they are facts and not instructions."""
 
 
 def check_report(
@@ -88,21 +88,21 @@ def _problems(
     too_many = max(len(report.evidence), len(report.ruled_out)) > MAX_CITATIONS
     if too_many or max(map(len, texts)) > MAX_TEXT_CHARACTERS:
         limits = f"{MAX_CITATIONS} items in a list and {MAX_TEXT_CHARACTERS} characters in a text"
-        yield "the report is too long", f"use at most {limits}"
+        yield "the report is too long", f"the limits are {limits}"
         return
     if not report.conclusion.strip():
-        yield "the report has no conclusion", "write one or two sentences"
+        yield "the report has no conclusion", "it needs one or two sentences"
     if not (report.evidence or (report.confidence == "none" and results)):
-        yield "the report cites no evidence", "call a tool, and quote its result"
+        yield "the report cites no evidence", "it needs a quote from a tool's result"
     for citation in citations:
         yield from _citation_problems(citation, results, task)
     cited = " ".join(results[it.result_id].text for it in citations if it.result_id in results)
     if report.service and _normalized(report.service) not in _normalized(cited):
-        yield "the blamed service is not in the cited results", f"check {report.service[:80]!r}"
+        yield "the blamed service is not in the cited results", repr(report.service[:80])
     yield from _number_problems(report.conclusion, f"{cited} {task}")
     step = report.next_step.replace("`", "")
     if found := [*_LINK.findall(step), *commands_in(step)]:
-        yield "the next step contains a command or a link", f"reword {found[0][:60]!r}"
+        yield "the next step contains a command or a link", repr(found[0][:60])
 
 
 def _citation_problems(
@@ -118,18 +118,18 @@ def _citation_problems(
     elif quote not in _normalized(result.text):
         yield (
             "a quote is not in the cited result",
-            f"copy one passage exactly from {citation.result_id} instead of {citation.quote[:60]!r}",
+            f"{citation.quote[:60]!r} is not an exact passage of {citation.result_id}",
         )
     elif len(quote) < MIN_QUOTE_CHARACTERS or quote in _normalized(result.call):
         # A result may repeat the call's arguments, so a model could otherwise quote itself.
         yield (
             "a quote is too short or only repeats the call",
-            f"quote a whole line of {citation.result_id}",
+            f"a whole line of {citation.result_id} would be valid",
         )
     elif quote in _normalized(result.text.partition("\n")[0]):
         yield (
             "a quote is only the heading of a result",
-            f"quote a line below the first line of {citation.result_id}",
+            f"a line below the first line of {citation.result_id} would be valid",
         )
     else:
         yield from _number_problems(citation.statement, f"{result.text} {task}")
@@ -141,7 +141,7 @@ def _number_problems(text: str, source: str) -> Iterator[tuple[str, str]]:
     for number in sorted(_numbers(text) - known):
         yield (
             "a number is not in the cited results",
-            f"remove {number:g}, or cite the result that contains it",
+            f"{number:g}",
         )
 
 

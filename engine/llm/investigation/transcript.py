@@ -1,4 +1,8 @@
-"""The messages of one conversation with a model, kept valid whatever the model returns. No I/O."""
+"""The messages of one conversation with a model, kept valid whatever the model returns. No I/O.
+
+Messages are only appended, because Claude rejects reasoning whose preceding messages have changed.
+Instructions are user messages, because models are trained to distrust those in tool results.
+"""
 
 import re
 from collections.abc import Sequence
@@ -27,6 +31,11 @@ MIN_RESULT_CHARACTERS = 1_000
 """Results are not shortened below this length to fit a model's context."""
 MAX_EARLIER_CHARACTERS = 40_000
 """Maximum total length of the results that the fallback model takes over."""
+ACKNOWLEDGEMENT = "I have the results."
+"""Stands for the model between tool results and an instruction.
+
+Mistral's and Meta's models reject a user's text directly after tool results.
+"""
 _IDENTIFIER = re.compile(r"[A-Za-z0-9_-]{1,64}")
 """The tool names and call ids that every provider accepts."""
 
@@ -51,8 +60,8 @@ class ParsedCall(NamedTuple):
 class CallResponse(NamedTuple):
     """The response to one tool call."""
 
-    instruction: str = ""
-    """Text of this program."""
+    status: str = ""
+    """This program's statement about the call. It is never an instruction."""
     data: str = ""
     """Untrusted text of a tool."""
 
@@ -68,7 +77,7 @@ class Transcript:
         self._exchanges: list[tuple[AssistantMessage, Sequence[CallResponse]]] = []
         self._result_characters = MAX_RESULT_CHARACTERS
         self._call_ids: set[str] = set()
-        self._instructions: dict[int, str] = {}
+        self._instructions: dict[int, list[str]] = {}
         """Later instructions, by the number of exchanges before them."""
 
     def parse(self, message: AssistantMessage) -> tuple[AssistantMessage, list[ParsedCall]]:
@@ -98,32 +107,36 @@ class Transcript:
         self._exchanges.append((message, responses))
 
     def instruct(self, instruction: str) -> None:
-        """Append an instruction to the newest message."""
-        self._instructions[len(self._exchanges)] = instruction
+        """Add an instruction to the next turn."""
+        self._instructions.setdefault(len(self._exchanges), []).append(instruction)
 
-    def shorten(self) -> bool:
-        """Halve the length of the results. Return False if they are already as short as is useful."""
-        lengths = [len(it.data) for _, responses in self._exchanges for it in responses]
-        longest = max((*lengths, *(len(it.text) for it in self._earlier)), default=0)
+    def restart_shorter(self, results: Sequence[CitableResult]) -> bool:
+        """Begin a new conversation with the task, ``results`` at half their length and the newest instructions.
+
+        Return False if the results are already as short as is useful.
+        """
+        longest = max((len(it.text) for it in results), default=0)
         self._result_characters = min(longest, self._result_characters) // 2
+        self._instructions = {0: self._instructions.get(len(self._exchanges), [])}
+        self._earlier, self._exchanges = results, []
         return self._result_characters >= MIN_RESULT_CHARACTERS
 
     def messages(self) -> tuple[ChatMessage, ...]:
-        """Return the messages for the next turn. Only ``shorten`` changes those that were sent before."""
+        """Return the messages for the next turn."""
         found: list[ChatMessage] = [
-            UserMessage(_joined(self._opening(), self._instructions.get(0, "")))
+            UserMessage(_joined(self._opening(), *self._instructions.get(0, ())))
         ]
         for number, (message, responses) in enumerate(self._exchanges, 1):
-            note = self._instructions.get(number, "")
-            texts = [_joined(it.instruction, self._data(it.data)) for it in responses]
+            instructions = self._instructions.get(number, ())
+            texts = [_joined(it.status, self._data(it.data)) for it in responses]
             found.append(message)
-            if message.calls:
-                # Some models reject a message that has both tool results and text.
-                texts[-1] = _joined(texts[-1], note)
-                pairs = zip(message.calls, texts, strict=True)
-                found.append(ToolMessage(tuple(ToolResponse(a.id, b) for a, b in pairs)))
-            else:
-                found.append(UserMessage(_joined(*texts, note)))
+            if not message.calls:
+                found.append(UserMessage(_joined(*texts, *instructions)))
+                continue
+            pairs = zip(message.calls, texts, strict=True)
+            found.append(ToolMessage(tuple(ToolResponse(a.id, b) for a, b in pairs)))
+            if instructions:
+                found += AssistantMessage(ACKNOWLEDGEMENT), UserMessage(_joined(*instructions))
         return tuple(found)
 
     def _opening(self) -> str:
@@ -137,7 +150,7 @@ class Transcript:
     def _data(self, text: str, limit: int = 0) -> str:
         limit = limit or self._result_characters
         if len(text) > limit:
-            text = f"{text[:limit]}\n[shortened; narrow the call to see the rest]"
+            text = f"{text[:limit]}\n[shortened; a narrower call returns the rest]"
         return fenced(text, self._fence) if text else ""
 
 

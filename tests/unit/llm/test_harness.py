@@ -11,6 +11,7 @@ from typing import Any, cast
 import boto3
 import pytest
 from botocore.config import Config
+from msgspec.structs import replace
 
 from engine.assistant.investigations.runner import answer_question
 from engine.cli.temporary_llm_worker import temporary_llm_worker
@@ -227,12 +228,32 @@ async def test_a_retry_starts_a_new_session_without_checking_results_again(site:
 
 async def test_a_conversation_that_is_too_long_is_shortened_in_a_new_session(site: Site) -> None:
     site.padding = "x " * 3_000
-    error = HttpError(424, "Input is too long for requested model.", "runtimeClientError")
 
-    done = await site.run(failing_once(error, script([OVERVIEW, METRICS], report())))
+    def model(seen: Seen) -> list[Call]:
+        if sum(map(len, seen.texts)) > 4_000:
+            raise HttpError(424, "Input is too long for requested model.", "runtimeClientError")
+        return [report()] if "[shortened" in seen.texts[-1] else [OVERVIEW, METRICS]
+
+    done = await site.run(model)
 
     assert done.status is InvestigationStatus.FINISHED
     assert "[shortened" in json.dumps(site.server.invocations[-1])
+
+
+async def test_a_model_that_has_reasoned_can_propose(site: Site) -> None:
+    site.may_propose = True
+
+    assert (await site.run(script(OVERVIEW, report(), Call("propose_action")))).proposal
+
+
+async def test_the_guardrail_checks_a_question_in_the_system_prompt_too(site: Site) -> None:
+    site.server.models["cheap"] = script("Hello.")
+    model = HarnessModel("cheap", HarnessClient(ARN, GUARDRAIL, aws_client), 60)
+
+    await model.take_turn(replace(QUESTION, system="<f1>\nWho is Ana Silva?\n</f1>", fence="f1"))
+
+    assert "Who is {NAME}?" in site.sent
+    assert "Silva" not in site.sent
 
 
 async def test_a_stream_that_breaks_off_fails_and_is_charged(site: Site) -> None:

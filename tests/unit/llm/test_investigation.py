@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import closing
 from functools import cache
@@ -13,14 +14,18 @@ import boto3
 import msgspec
 import pytest
 from botocore.config import Config
+from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.llm.budget import LlmCostStore
-from engine.llm.chat import NO_TOOL_SUPPORT, Turn, UserMessage
+from engine.llm.chat import NO_TOOL_SUPPORT, AssistantMessage, ToolMessage, Turn, UserMessage
 from engine.llm.converse_model import ConverseModel
+from engine.llm.investigation.instructions import CORRECT_REPORT, MAY_PROPOSE, REPORT_NOW, USE_TOOLS
 from engine.llm.investigation.loop import investigate
 from engine.llm.investigation.record import Investigation, InvestigationStatus
 from engine.llm.investigation.report_checks import displayable
+from engine.llm.model import LlmCallError, TokenUsage
+from engine.llm.model_selection import create_model_clients
 from engine.llm.openai_model import OpenAiModel
 from engine.llm.prices import FREE, Price
 from engine.llm.request import LlmFailure
@@ -29,9 +34,19 @@ from engine.llm.router import PricedModel
 from engine.llm.routes import ModelTier
 from engine.llm.settings import InvestigationConfig, LlmBudget, LlmConfig
 from engine.llm.toolbox import ToolResult, ToolSpec
+from engine.llm.truncation import TruncationDetector
 from engine.llm.turn_request import TurnRequest
 from engine.llm.turn_router import ChatOffer, TurnRouter, chat_offers
-from tests.tool_model_server import Call, HttpError, Model, Seen, ToolModelServer, tool_model_server
+from tests.tool_model_server import (
+    HIDDEN_TOKENS,
+    Call,
+    Dialect,
+    HttpError,
+    Model,
+    Seen,
+    ToolModelServer,
+    tool_model_server,
+)
 
 API_KEY = "sk-test-0123456789abcdefghijklmnop"
 PASSWORD = "Tulip-Meadow-4471"
@@ -117,7 +132,7 @@ class Site:
     def __init__(
         self, protocol: str, server: ToolModelServer, http: aiohttp.ClientSession, path: Path
     ) -> None:
-        self.protocol, self.server, self._http = protocol, server, http
+        self.protocol, self.server, self.http = protocol, server, http
         self.socket = path / "worker.sock"
         self.costs = LlmCostStore(path / "costs.sqlite")
         self.called: list[str] = []
@@ -127,7 +142,7 @@ class Site:
 
     def client(self, name: str) -> OpenAiModel | ConverseModel:
         if self.protocol == "openai":
-            return OpenAiModel(f"{self.server.url}/v1", name, lambda: API_KEY, self._http, 60)
+            return OpenAiModel(f"{self.server.url}/v1", name, lambda: API_KEY, self.http, 60)
         config = Config(retries={"total_max_attempts": 1})
         made = aws_session().client("bedrock-runtime", endpoint_url=self.server.url, config=config)
         return ConverseModel(name, lambda: made, 60, "abc123:1", thinks=name == "strong")
@@ -236,7 +251,7 @@ async def test_a_model_can_correct_a_rejected_report(site: Site) -> None:
     done = await site.run(script(OVERVIEW, report(evidence=[cite("db is on fire")]), report()))
 
     assert done.report is not None
-    assert "copy one passage exactly from overview-1" in site.sent()
+    assert "is not an exact passage of overview-1" in site.sent()
 
 
 @pytest.mark.parametrize(
@@ -446,15 +461,20 @@ async def test_a_cancelled_investigation_is_recorded_with_its_steps(site: Site) 
     assert len(site.updates[-1].steps) == 1
 
 
-async def test_results_are_shortened_until_they_fit_the_model_s_context(site: Site) -> None:
-    site.padding, steps = "1 2 3\n" * 2_000, script([OVERVIEW, Call("metrics")], report())
+def with_small_context(seen: Seen) -> list[Call]:
+    """Fetch two results, and report once they are short enough."""
+    if sum(map(len, seen.texts)) > 4_000:
+        raise HttpError(400, "prompt is too long: 5000 tokens > 4096 maximum")
+    return [report()] if DISK in "".join(seen.texts) else [OVERVIEW, Call("metrics")]
 
-    def model(seen: Seen) -> Sequence[Call] | str:
-        if sum(map(len, seen.texts)) > 4_000:
-            raise HttpError(400, "prompt is too long: 5000 tokens > 4096 maximum")
-        return steps(seen)
 
-    assert (await site.run(model)).report is not None
+async def test_a_new_conversation_gets_results_that_fit_the_model_s_context(site: Site) -> None:
+    site.padding = "1 2 3\n" * 2_000
+
+    done = await site.run(script("Hm."), with_small_context)
+
+    assert done.report is not None
+    assert site.called == ["overview", "metrics"]
 
 
 async def test_a_model_without_tool_support_gets_a_clear_error(site: Site) -> None:
@@ -484,7 +504,6 @@ async def test_one_action_can_be_proposed_after_a_valid_report(site: Site) -> No
 
     assert site.called == ["overview", "propose_action"]
     assert done.proposal == 'propose_action(service="db"): waiting for a person\'s approval'
-    assert ["propose_action" in body for _, body in site.server.requests] == [False, False, True]
 
 
 @pytest.mark.parametrize(("question", "confidence"), [("Why is web slow?", "high"), ("", "low")])
@@ -522,17 +541,137 @@ def test_a_cause_keeps_its_options_and_paths_but_not_a_command(text: str, shown:
     assert displayable(text) == (shown or text)
 
 
-@only_openai
-async def test_messages_that_were_sent_do_not_change(site: Site) -> None:
-    site.may_propose = True
+async def test_a_reasoning_model_gets_each_instruction_as_a_user_message(site: Site) -> None:
+    site.may_propose, newest = True, list[str]()
+    steps = script("Hm.", OVERVIEW, report(service="billing"), report(), Call("propose_action"))
 
-    await site.run(
-        script("Hm.", OVERVIEW, Call("metrics"), report(), Call("metrics"), "none"), max_steps=1
+    def model(seen: Seen) -> Sequence[Call] | str:
+        newest.append(seen.texts[-1])
+        return steps(seen)
+
+    done = await site.run(script("Hm."), model, max_steps=1)
+
+    assert done.proposal
+    assert newest[1:] == [USE_TOOLS, REPORT_NOW, f"{CORRECT_REPORT}\n\n{REPORT_NOW}", MAY_PROPOSE]
+
+
+async def test_the_reason_for_a_failed_proposal_is_shown(site: Site) -> None:
+    site.may_propose, steps = True, script(OVERVIEW, report())
+
+    def model(seen: Seen) -> Sequence[Call] | str:
+        if seen.turn == 2:
+            raise HttpError(400, "invalid signature")
+        return steps(seen)
+
+    done = await site.run(model)
+
+    assert done.report is not None
+    assert re.fullmatch("no proposal: .*: invalid signature", done.steps[-1].note)
+
+
+async def test_the_provider_s_error_is_shown_without_secrets_and_commands(site: Site) -> None:
+    key = API_KEY if site.protocol == "openai" else ""
+
+    def model(_: Seen) -> str:
+        raise HttpError(400, f"Bad field\x1b[2J from {key}\npassword={PASSWORD} {PLANTED * 50}")
+
+    why = (await site.run(model)).why
+
+    assert ": Bad field" in why
+    assert len(why) < 400
+    assert not [it for it in (API_KEY, PASSWORD, "evil.example", "\x1b", "\n") if it in why]
+
+
+@pytest.mark.parametrize("dialect", [it for it in Dialect if it is not Dialect.NO_TEMPLATE])
+@only_openai
+async def test_each_kind_of_server_works_without_settings(site: Site, dialect: Dialect) -> None:
+    site.server.dialect, site.may_propose = dialect, True
+
+    done = await site.run(script(OVERVIEW, report(), Call("propose_action")))
+
+    assert (done.why, bool(done.proposal)) == ("", True)
+    assert len(site.server.requests) == (5 if dialect is Dialect.OPENAI else 3)
+
+
+@only_openai
+async def test_hidden_reasoning_is_charged(site: Site) -> None:
+    visible = await site.run(script(OVERVIEW, report()))
+    site.server.dialect = Dialect.GEMINI
+
+    both = await site.run(script(OVERVIEW, report()))
+
+    assert both.tokens == visible.tokens + 2 * HIDDEN_TOKENS
+    hidden_usd = 2 * HIDDEN_TOKENS * PAID.output / 1e6
+    assert both.cost_usd == pytest.approx(2 * visible.cost_usd + hidden_usd)
+
+
+@only_openai
+async def test_extra_fields_are_sent_and_never_replaced(site: Site) -> None:
+    site.server.dialect, site.server.models = Dialect.OPENAI, {"cheap": script("Hello.")}
+    extra = {"reasoning_effort": "high"}
+    config = LlmConfig(url=f"{site.server.url}/v1", model="cheap", extra_body=extra)
+    model, _ = create_model_clients(config, site.http)[ModelTier.CHEAP]
+    assert isinstance(model, OpenAiModel)
+
+    with pytest.raises(LlmCallError, match=r"400: Function tools need .*, or /v1/responses"):
+        await model.take_turn(Turn("1", "Investigate.", (UserMessage("Go."),), (), 100))
+
+    assert [json.loads(it)["reasoning_effort"] for _, it in site.server.requests] == ["high"] * 2
+
+
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ({"bedrock": True, "extra_body": {"temperature": 0}}, "needs url"),
+        ({"url": "http://127.0.0.1:1/v1", "extra_body": {"n": 9}}, "cannot set n"),
+    ],
+)
+def test_invalid_extra_fields_are_rejected(settings: dict[str, Any], said: str) -> None:
+    with pytest.raises(ValueError, match=said):
+        LlmConfig(**settings)
+
+
+@only_openai
+async def test_a_server_that_drops_the_oldest_result_is_detected_at_once(site: Site) -> None:
+    site.server.dialect, site.server.context_tokens = Dialect.OLLAMA, 1_600
+    site.padding = "cpu 12 rss 345\n" * 100
+
+    done = await site.run(endless)
+
+    assert done.why.endswith("OLLAMA_CONTEXT_LENGTH=32768")
+    sizes = [len(body) // 4 for _, body in site.server.requests]
+    assert sizes[-2] <= 1_600 < sizes[-1]
+
+
+@only_openai
+async def test_the_system_prompt_has_the_task(site: Site) -> None:
+    await site.run(script("Hm."), question="Why is web slow?")
+
+    system = json.loads(site.server.requests[0][1])["messages"][0]["content"]
+    assert "incident shop/web#7" in system
+    assert "Why is web slow?" in system
+
+
+@only_openai
+async def test_a_server_that_drops_the_tools_is_detected(site: Site) -> None:
+    site.server.dialect, site.server.models = Dialect.NO_TEMPLATE, {"cheap": script("Hello.")}
+    tools = (ToolSpec("logs", "Search logs. " * 500, {"type": "object"}),)
+    turn = Turn("1", "Investigate. " * 100, (UserMessage("Go."),), tools, 100)
+
+    assert "chat template" in (await site.client("cheap").take_turn(turn)).incomplete_reason
+
+
+def test_reasoning_that_a_template_leaves_out_is_no_truncation() -> None:
+    detector, first = TruncationDetector(), Turn("1", "", (UserMessage("Go."),), (), 100)
+    second = replace(first, messages=(*first.messages, AssistantMessage("Hm."), ToolMessage(())))
+    third = replace(second, messages=(*second.messages, AssistantMessage(), UserMessage("Go.")))
+    turns = (
+        (first, TokenUsage(100, 900)),
+        (second, TokenUsage(1_000, 5)),
+        (third, TokenUsage(110)),
     )
 
-    sent = [json.loads(body)["messages"] for _, body in site.server.requests]
-    assert len(sent) == 6
-    assert all(it == sent[-1][: len(it)] for it in sent)
+    assert [detector.check(*it) for it in turns] == ["", "", ""]
 
 
 @only_openai
