@@ -78,6 +78,7 @@ from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
 from engine.incidents.views.degraded_workloads import workload_warnings
 from engine.incidents.views.fleet_notices import FleetNotices
+from engine.incidents.views.repeated_crashes import RepeatedCrashes
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.user_actions import BindingsWithActions
@@ -750,6 +751,7 @@ class Engine:
         """Keep sending the open incidents and the swarm's health to the notifier, which decides whom to page."""
         kept = read_incident_details(self._paths.sightings)
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
+        crashes = RepeatedCrashes()
         while True:
             if self._can_skip(self._notifying):
                 await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
@@ -769,6 +771,9 @@ class Engine:
             feelings.change_history = self._change_views.history(self._clock.unix_ms())
             warnings += self._change_views.warnings(feelings.change_history, self._clock.unix_ms())
             warnings += workload_warnings(
+                self._council, self._window, self._projection.resources, self._clock.unix_ms()
+            )
+            warnings += crashes.warnings(
                 self._council, self._window, self._projection.resources, self._clock.unix_ms()
             )
             mutes = self._screen.update_mutes(

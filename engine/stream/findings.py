@@ -16,6 +16,8 @@ class FindingObject(msgspec.Struct, frozen=True):
 _NAME_THEIR_HOSTS = ("host.down", "host.isolated", "network.path")
 DEGRADED_CHECK = "workload.degraded"
 """The ``check`` of a warning that comes from a Kubernetes finding."""
+REPEATED_CRASH_CHECK = "service.restarts"
+"""The ``check`` of a warning about a service that keeps crashing and recovering."""
 
 
 class ShownFinding(msgspec.Struct, frozen=True):

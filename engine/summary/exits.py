@@ -21,6 +21,11 @@ _CRASH_REASON = re.compile(
 _CLEAN_ENDS = frozenset({ServiceChangeKind.STOPPED, ServiceChangeKind.ENDED})
 
 
+def is_crash(how: str) -> bool:
+    """Check whether an exit, such as ``signal 11``, shows a failure rather than a request to stop."""
+    return bool(_CRASH_REASON.search(how))
+
+
 def with_recorded_exit(
     cause: SuspectedCause, council: IncidentStateMachine | None, opened_ms: int
 ) -> SuspectedCause:

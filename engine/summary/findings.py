@@ -28,7 +28,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState, Inciden
 from engine.core.installation import COMMAND
 from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.changes import UNHEALTHY_CHECK
-from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
+from engine.stream.findings import DEGRADED_CHECK, REPEATED_CRASH_CHECK, FindingObject, ShownFinding
 from engine.stream.state import WarningRow
 from engine.summary.names import labelled_finding
 from engine.summary.phrases import is_finding_anomaly
@@ -80,6 +80,8 @@ def describe_without_text(warning: WarningRow) -> str:
         title = "A change was judged unhealthy"
     elif warning.check == DEGRADED_CHECK:
         title = "A Kubernetes workload is degraded"
+    elif warning.check == REPEATED_CRASH_CHECK:
+        title = "A service keeps exiting and restarting"
     return f"{title} ({f'service {warning.service}' if warning.service else 'host'})"
 
 

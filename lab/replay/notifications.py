@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import LedgerEntry
 from engine.incidents.views.degraded_workloads import workload_warnings
+from engine.incidents.views.repeated_crashes import RepeatedCrashes
 from engine.incidents.views.state import Projection
 from engine.incidents.views.warnings import active_warnings
 from engine.notify.channel import Notification
@@ -62,6 +63,7 @@ class VirtualEngine:
         self._undelivered = {it.id: it for it in recording.changes}
         """The changes whose diffs the engine has not received yet."""
         self._incidents, self._warnings = NotificationGrouper(), WarningGrouper()
+        self._crashes = RepeatedCrashes()
         self._sent: dict[str, tuple[object, ...]] = {}
         self.impact = ImpactTracker()
 
@@ -99,6 +101,7 @@ class VirtualEngine:
             *active_warnings(machine, self._window, self._findings.newest, now_ms),
             *self._views.warnings(impact.change_history, now_ms),
             *workload_warnings(machine, self._window, projection.resources, now_ms),
+            *self._crashes.warnings(machine, self._window, projection.resources, now_ms),
         )
         situation = situation_of(
             *(self._ledger.replay, self._window, projection.story.opened_ms, projection.resources),

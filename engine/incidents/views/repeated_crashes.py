@@ -1,0 +1,179 @@
+"""Warnings about services that keep crashing, and that their orchestrator restarts each time. No I/O.
+
+Each outage is too short for an incident, or its incident is soon resolved, so only the count shows
+the problem. Orchestrators count only their automatic restarts, not those of people or deployments.
+"""
+
+import hashlib
+import shlex
+import signal
+from collections import deque
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.diagnosis.scope import causes_of
+from engine.incidents.views.warnings import MAX_WARNINGS
+from engine.notify.engine_status import ActiveWarning
+from engine.remediation.orchestrators.pm2.binding import Pm2, pm2_line
+from engine.remediation.orchestrators.systemd.logs import recent_journal_line
+from engine.remediation.resources.bindings import (
+    Binding,
+    Compose,
+    Docker,
+    Kubernetes,
+    Supervisord,
+    Systemd,
+)
+from engine.stream.findings import REPEATED_CRASH_CHECK, FindingObject, ShownFinding
+from engine.summary.exits import is_crash
+from engine.summary.formatting import format_time_span
+from engine.summary.names import label
+from engine.telemetry.sliding_window import SlidingWindow
+
+MIN_CRASHES, CRASH_WINDOW_MS = 3, 3_600_000
+MIN_EXITS, EXIT_WINDOW_MS = 5, 600_000
+"""Clean exits count only for a server, and only this often. A worker may exit after each batch."""
+MIN_UNREPORTED = 2
+"""With fewer restarts outside of incidents, the incidents' notification has already reported them."""
+DETECTION_MS = 30_000
+"""A restart belongs to an incident that opens within this time after it."""
+MAX_RESTARTS = 1_000
+"""Maximum number of remembered restarts of one service."""
+_SIGNAL_NAMES = {f"signal {it.value}": f"signal {it.value} ({it.name})" for it in signal.Signals}
+
+
+class _Restart(msgspec.Struct):
+    at_ms: int
+    exit: str
+    is_reported: bool = False
+    """Whether an incident about the service was open."""
+
+
+class _RestartHistory:
+    """The recent automatic restarts of one release of a service."""
+
+    def __init__(self, status: ServiceStatus) -> None:
+        self.release = _release_of(status)
+        self.restarts: deque[_Restart] = deque(maxlen=MAX_RESTARTS)
+        self.is_current = False
+        """Whether the last status was recent. The times of restarts during a gap are unknown."""
+        self._count = status.restarts
+
+    def observe(self, status: ServiceStatus, now_ms: int, *, is_counted: bool) -> None:
+        added, self._count = status.restarts - self._count, status.restarts
+        if is_counted:
+            self.restarts.extend(_Restart(now_ms, "") for _ in range(min(added, MAX_RESTARTS)))
+        while self.restarts and now_ms - self.restarts[0].at_ms > CRASH_WINDOW_MS:
+            self.restarts.popleft()
+        for it in reversed(self.restarts):
+            if now_ms - it.at_ms > DETECTION_MS or it.exit:
+                break
+            it.exit = status.last_exit  # Some orchestrators report it only after the new start.
+
+    def mark_reported(self, now_ms: int) -> None:
+        for it in self.restarts:
+            it.is_reported |= now_ms - it.at_ms <= DETECTION_MS
+
+    def repeated(self, now_ms: int, *, is_server: bool) -> list[_Restart]:
+        """Return the restarts that are worth a warning, oldest first."""
+        crashes = [it for it in self.restarts if is_crash(it.exit)]
+        if len(crashes) >= MIN_CRASHES:
+            return crashes
+        exits = [it for it in self.restarts if now_ms - it.at_ms <= EXIT_WINDOW_MS]
+        return exits if is_server and len(exits) >= MIN_EXITS else []
+
+
+class RepeatedCrashes:
+    """Counts each service's automatic restarts since the engine started."""
+
+    def __init__(self) -> None:
+        self._histories: dict[str, _RestartHistory] = {}
+
+    def warnings(
+        self,
+        machine: IncidentStateMachine,
+        window: SlidingWindow,
+        resources: Mapping[str, Binding],
+        now_ms: int,
+    ) -> tuple[ActiveWarning, ...]:
+        """Count the new restarts, and return one warning for each service that has too many.
+
+        Kubernetes workloads are left out, because they have their own warning.
+        """
+        manifest = machine.manifest
+        incidents = [it for it in machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
+        troubled = {name for it in incidents for name in (it.subject, *causes_of(it))}
+        known, self._histories = self._histories, {}
+        found = []
+        for spec in manifest.service:
+            status, binding = window.status(spec.name), resources.get(spec.name)
+            if status is None or spec.job or isinstance(binding, Kubernetes):
+                continue
+            history = known.get(spec.name)
+            if history is None or _release_of(status) not in ("", history.release):
+                history = _RestartHistory(status)
+            self._histories[spec.name] = history
+            is_held = status.life is not None and bool(status.life.hold)
+            is_counted = not is_held and spec.name not in machine.planned
+            history.observe(status, now_ms, is_counted=is_counted and history.is_current)
+            history.is_current = window.knows_status(spec.name, now_ms)
+            if not history.restarts:
+                continue
+            if spec.name in troubled:
+                history.mark_reported(now_ms)
+            is_server = window.is_asked(spec.name) or manifest.is_server(spec.name)
+            if restarts := history.repeated(now_ms, is_server=is_server):
+                unreported = sum(not it.is_reported for it in restarts)
+                is_incident = spec.name in troubled or unreported < MIN_UNREPORTED
+                key = f"{REPEATED_CRASH_CHECK} {spec.name}"
+                finding = _finding(key, spec, label(machine, spec.name), restarts, binding)
+                is_muted = is_incident or spec.name in machine.planned
+                found.append(ActiveWarning(key, finding, is_muted, is_incident))
+        return tuple(found[:MAX_WARNINGS])
+
+
+def _release_of(status: ServiceStatus) -> str:
+    return status.generation.release if status.generation is not None else ""
+
+
+def _finding(
+    key: str, spec: ServiceSpec, name: str, restarts: Sequence[_Restart], binding: Binding | None
+) -> ShownFinding:
+    how = next((it.exit for it in reversed(restarts) if it.exit), "")
+    verb = "crashing" if is_crash(how) else "exiting"
+    span_ms = max(restarts[-1].at_ms - restarts[0].at_ms, 1_000)
+    reason = f", last with {_SIGNAL_NAMES.get(how, how)}" if how else ""
+    return ShownFinding(
+        id=hashlib.sha256(key.encode()).hexdigest(),
+        check=REPEATED_CRASH_CHECK,
+        object=FindingObject("service", spec.name),
+        summary=f"{name} keeps {verb} and restarting: {len(restarts)} times in "
+        f"{format_time_span(span_ms)}{reason}. Look for the cause in its log.",
+        next_command=_log_command(binding),
+        service=spec.name,
+        node=spec.place,
+        since_ms=restarts[0].at_ms,
+    )
+
+
+def _log_command(binding: Binding | None) -> str:
+    match binding:
+        case Systemd() if binding.owner:
+            return shlex.join(("journalctl", f"_SYSTEMD_USER_UNIT={binding.unit}", "--lines=50"))
+        case Systemd():
+            return recent_journal_line(binding.unit, 50, user=binding.user)
+        case Docker():
+            return shlex.join(("docker", "logs", "--tail=50", binding.container))
+        case Compose():
+            project = ("docker", "compose", "-p", binding.project)
+            return shlex.join((*project, "logs", "--tail=50", binding.service))
+        case Supervisord():
+            client = ("supervisorctl", "-s", f"unix://{binding.socket}")
+            return shlex.join((*client, "tail", binding.program, "stderr"))
+        case Pm2():
+            return pm2_line(binding.user, binding.home, "logs", binding.app, "--nostream")
+        case _:
+            return ""
