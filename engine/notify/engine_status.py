@@ -100,6 +100,7 @@ class FieldLabel(StrEnum):
     DETAILS = "Details"
     CURRENT_STATE = "Current state"
     RECURRING = "Recurring"
+    RESTARTS = "Restarts"
     OVERDUE = "Overdue"
     RESOLVED = "Resolved"
     RESOLUTION = "Resolution"

@@ -20,6 +20,7 @@ from engine.notify.engine_status import (
 )
 from engine.notify.message import NotificationMessage
 from engine.notify.novelty import ALREADY_OPEN, CauseHistory, FailureHistory, fault_of
+from engine.stream.findings import REPEATED_CRASH_CHECK
 from engine.summary.formatting import sites_in_headline
 from engine.summary.phrases import join_with_and
 
@@ -111,6 +112,8 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """The last incident that paged because its fault had returned after a fix."""
     is_unverified: bool = False
     """Whether the last incident was closed without evidence of a recovery."""
+    crashes: str = ""
+    """How often the failing service has crashed. A warning about it is held back during incidents."""
 
     @property
     def title(self) -> str:
@@ -188,7 +191,15 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         for reopened in (it for it in resolved if it.open):
             reopened.awaited_ms = now_ms
         self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
+        crashes = {
+            it.finding.service: it.finding.summary
+            for it in situation.warnings
+            if it.finding.check == REPEATED_CRASH_CHECK
+        }
         for case in self.cases:
+            if case.open:
+                cause = case.last.cause
+                case.crashes = crashes.get(cause.service if cause else case.subject, "")
             if case.open and all(it.awaits_requests for it in case.open.values()):
                 case.awaited_ms = (
                     now_ms - now_ms % 60_000
@@ -458,12 +469,14 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
 def _facts(
     case: IncidentGroup, stage: NotificationStage, now_ms: int
 ) -> tuple[NotificationField, ...]:
+    crashes = (NotificationField(FieldLabel.RESTARTS, case.crashes),) if case.crashes else ()
     if stage is NotificationStage.OVER:
         how = (NotificationField(FieldLabel.RESOLUTION, case.how),) if case.how else ()
         number = case.last.key.rpartition("#")[2]
         told = not case.last.is_own and number.isdigit()
         return (
             *how,
+            *crashes,
             *(
                 (NotificationField(FieldLabel.POSTMORTEM, f"{COMMAND} incident show {number}"),)
                 if told
@@ -480,6 +493,7 @@ def _facts(
     facts += (
         [NotificationField("Also open", "; ".join(it.title for it in others))] if others else []
     )
+    facts[:0] = crashes
     if case.again > 1:
         # The earlier incidents may have ended by themselves or by a manual repair.
         was_fixed = case.again >= RECURRENCE_PAGE_THRESHOLD and case.last.has_returned
