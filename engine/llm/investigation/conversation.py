@@ -161,8 +161,7 @@ class Conversation:
             self._progress.charge(turn, response)
             if response.reply is not None and not response.reply.incomplete_reason:
                 return self._transcript.parse(response.reply.message)
-            results = list(self._results.values())
-            if not (response.is_too_long and self._transcript.restart_shorter(results)):
+            if not (response.is_too_long and self._transcript.shorten()):
                 reply = response.reply
                 raise AttemptFailedError(reply.incomplete_reason if reply else response.why)
 

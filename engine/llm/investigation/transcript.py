@@ -60,8 +60,8 @@ class ParsedCall(NamedTuple):
 class CallResponse(NamedTuple):
     """The response to one tool call."""
 
-    status: str = ""
-    """This program's statement about the call. It is never an instruction."""
+    instruction: str = ""
+    """This program's statement about the call. Despite the name, it must not instruct the model."""
     data: str = ""
     """Untrusted text of a tool."""
 
@@ -110,11 +110,17 @@ class Transcript:
         """Add an instruction to the next turn."""
         self._instructions.setdefault(len(self._exchanges), []).append(instruction)
 
-    def restart_shorter(self, results: Sequence[CitableResult]) -> bool:
-        """Begin a new conversation with the task, ``results`` at half their length and the newest instructions.
+    def shorten(self) -> bool:
+        """Begin a new conversation with the task, the results at half their length and the newest instructions.
 
         Return False if the results are already as short as is useful.
         """
+        results = list(self._earlier)
+        for message, responses in self._exchanges:
+            pairs = zip(message.calls, responses, strict=False)
+            results += (
+                CitableResult(f"{a.name} {a.arguments}", b.data) for a, b in pairs if b.data
+            )
         longest = max((len(it.text) for it in results), default=0)
         self._result_characters = min(longest, self._result_characters) // 2
         self._instructions = {0: self._instructions.get(len(self._exchanges), [])}
@@ -128,7 +134,7 @@ class Transcript:
         ]
         for number, (message, responses) in enumerate(self._exchanges, 1):
             instructions = self._instructions.get(number, ())
-            texts = [_joined(it.status, self._data(it.data)) for it in responses]
+            texts = [_joined(it.instruction, self._data(it.data)) for it in responses]
             found.append(message)
             if not message.calls:
                 found.append(UserMessage(_joined(*texts, *instructions)))
