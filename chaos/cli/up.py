@@ -27,6 +27,7 @@ from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.core.process.foreground import foreground_process
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
 from engine.core.process.terminal import TerminalHangupGuard
@@ -188,10 +189,13 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     harm = args.against_swarm or (experiment.against_swarm if experiment is not None else None)
     size = swarm_size_for(args.agents, harm)
     traitor = byzantine_agent_of(harm, size)
-    async with environment.running_environment(
-        paths, with_swarm=True, traitor=traitor, size=size
-    ) as running:
-        console = await _open_console(running, plain=plain)
+    mode = "--plain" if plain else "--ask-to-stop"
+    async with (
+        environment.running_environment(
+            paths, with_swarm=True, traitor=traitor, size=size
+        ) as running,
+        foreground_process(*_ui_client(running, "console", mode)) as console,
+    ):
         window = await _open_window(running) if args.window else None
         if window is not None and experiment is not None:
             # A user who opens the window for a drill wants to see the drill from its start.
@@ -265,14 +269,17 @@ async def _wait_for_shutdown(
             task.cancel()
 
 
-async def _open_console(running: DrillEnvironment, *, plain: bool) -> asyncio.subprocess.Process:
-    return await _start_ui_client(running, "console", "--plain" if plain else "--ask-to-stop")
+def _ui_client(running: DrillEnvironment, *words: str) -> list[str]:
+    return [sys.executable, str(PROJECT / "main.py"), *words, "--run-dir", str(running.paths.root)]
 
 
 async def _open_window(running: DrillEnvironment) -> asyncio.subprocess.Process:
     """Start the 3D window. Its stdout closes when it displays the swarm or exits."""
-    return await _start_ui_client(
-        running, "window", "--no-install", "--announce", stdout=asyncio.subprocess.PIPE
+    # Its stdin is our terminal and not a pipe, so only a parent-death signal can stop it with us.
+    return await asyncio.create_subprocess_exec(
+        *_ui_client(running, "window", "--no-install", "--announce"),
+        preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
+        stdout=asyncio.subprocess.PIPE,
     )
 
 
@@ -288,17 +295,6 @@ async def _wait_for_window(window: asyncio.subprocess.Process, stop: asyncio.Eve
     finally:
         for waiting in (shown, stopped):
             waiting.cancel()
-
-
-async def _start_ui_client(
-    running: DrillEnvironment, *words: str, stdout: int | None = None
-) -> asyncio.subprocess.Process:
-    argv = [sys.executable, str(PROJECT / "main.py"), *words]
-    argv += ["--run-dir", str(running.paths.root)]
-    # Its stdin is our terminal and not a pipe, so only a parent-death signal can stop it with us.
-    return await asyncio.create_subprocess_exec(
-        *argv, preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM), stdout=stdout
-    )
 
 
 async def _run_drills(

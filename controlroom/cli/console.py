@@ -204,9 +204,13 @@ def _keymap(keys: Path | None) -> dict[str, str]:
 
 
 async def run_until_exit(console: "ConsoleApp") -> "ExitChoice | None":
-    """Run the console until the user quits or SIGTERM arrives, then restore the terminal."""
-    with suppress(NotImplementedError):  # Windows has no signal handlers in asyncio.
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, console.exit)
+    """Run the console until the user quits or a signal arrives, then restore the terminal."""
+    # Windows has no signal handlers in asyncio, and only some of these signals.
+    with suppress(NotImplementedError):
+        for name in ("SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"):
+            number = getattr(signal, name)
+            if signal.getsignal(number) is not signal.SIG_IGN:
+                asyncio.get_running_loop().add_signal_handler(number, console.exit)
     return await console.run_async()
 
 

@@ -23,6 +23,7 @@ from engine.consensus.cluster.policy import automation_for, write_rules
 from engine.core.installation import COMMAND
 from engine.core.io.shared_files import open_descriptor, read_file
 from engine.core.paths import DataPaths
+from engine.core.process.foreground import foreground_process
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
@@ -92,18 +93,11 @@ async def _run_with_console(
         await asyncio.to_thread(_apply_mode, config, paths, args.may, again=again)
         print(f"for a link to the web interface, run: {COMMAND} web", flush=True)
         words = ["--run-dir", str(paths.root), *(() if already else ("--with-run",))]
-        console = await asyncio.create_subprocess_exec(
-            *(sys.executable, str(MAIN), "console", *words),
-            # On SIGTERM the console restores the terminal.
-            preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
-        )
-        try:
+        async with foreground_process(sys.executable, str(MAIN), "console", *words) as console:
             ended = engine.wait() if engine is not None else stop.wait()
             await _wait_for_first(console.wait(), ended, stop.wait(), terminal.closed.wait())
             is_left = console.returncode is not None or terminal.is_closed or stop.is_set()
             died = engine is not None and not is_left
-        finally:
-            await end(console)
         if died:
             raise CommandError(
                 f"{_how_it_ended(engine, paths)}. Your services are not being monitored. "
