@@ -5,7 +5,7 @@ from typing import Protocol
 
 import msgspec
 
-from engine.checks.traffic.streams import is_successful_request
+from engine.checks.traffic.streams import is_access_line, is_successful_request
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.logs import read_problem
@@ -72,7 +72,8 @@ class _LogFollower:
             record = self._reader.read(line, now_s)
             if record is not None:
                 records.append(record)
-                if self._reader.is_unclear:
+                # An access line has no level, so no setting could find one.
+                if self._reader.is_unclear and not is_access_line(record.body):
                     self._forms.unclear(record.body, line)
             elif self._reader.is_of_others:
                 self.source.left_out += 1  # Skipped on purpose; not a loss.

@@ -14,6 +14,7 @@ _SUCCESS = re.compile(
     rb'[^"]{0,200}+(?<=\] )"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}" [23]\d\d [\d-]'
     rb'|[^"]{0,300}?/\d++ [23]\d\d \d++ \S++ \S++ --\S\S \d++/'
 )
+_REQUEST_AND_STATUS = re.compile(r'"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}"(?: \d{3}\b|$)')
 _JSON_SUCCESS = re.compile(
     # Traefik, then Caddy. A quote inside a JSON string is escaped, so a client cannot forge these.
     rb'"DownstreamStatus":[23]\d\d,|"status":[23]\d\d,"resp_headers":'
@@ -25,6 +26,11 @@ def is_successful_request(line: bytes) -> bool:
     if line.startswith(b"{"):
         return _JSON_SUCCESS.search(line) is not None
     return b" HTTP/" in line and _SUCCESS.match(line) is not None
+
+
+def is_access_line(text: str) -> bool:
+    """Check whether ``text`` is a line of an access log, with any status."""
+    return _REQUEST_AND_STATUS.search(text, 0, 2_048) is not None
 
 
 class AccessLogStream:

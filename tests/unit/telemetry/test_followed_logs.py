@@ -365,3 +365,14 @@ def test_a_program_that_indents_every_line_is_read_again_after_a_stack_trace(
     )
 
     assert _in_orders_log(tmp_path, text)[-1] == ("orders", "error")
+
+
+def test_an_access_line_needs_no_level(tmp_path: Path) -> None:
+    file = tmp_path / "access.log"
+    followed, register = _followed(LogFile("orders", path=str(file), format=LogFormat.PLAIN))
+    line = '127.0.0.1 - - [29/Dec/2026:23:12:05 +0000] "GET /a HTTP/1.1" 404 153 "-" "curl/7.88"\n'
+    file.write_text(line * 5)
+    assert len(_grown(followed)) == 5
+
+    (state,) = register.states(1_000)
+    assert (state.unread, state.setting) == ("", "")
