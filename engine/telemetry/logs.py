@@ -18,6 +18,7 @@ import msgspec
 from engine.core.truncate import truncate_log_line, unwrap_upstream_error
 from engine.telemetry.encodings import HEAD_BYTES, Utf8Transcoder, encoding_of
 from engine.telemetry.known_causes import CauseMatch, dependency_in, match_cause
+from engine.telemetry.log_fields import with_source
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.structured import structured_message
@@ -174,7 +175,7 @@ class TemplateCounter:
         if not line.strip():
             return
         try:
-            raw = _decoder.decode(line.decode(errors="replace"))
+            raw = _decoder.decode(source := line.decode(errors="replace"))
         except (msgspec.DecodeError, RecursionError):
             self.unreadable += 1
             return
@@ -182,7 +183,8 @@ class TemplateCounter:
         if level not in LEVELS or not raw.msg:
             self.unreadable += 1
             return
-        self.add(level, f"{raw.msg} [{raw.exception}]" if raw.exception else raw.msg)
+        text = f"{raw.msg} [{raw.exception}]" if raw.exception else raw.msg
+        self.add(level, text if self._on_line is None else with_source(text, source))
 
     def add(self, level: str, text: str, stack: str = "") -> None:
         """Count one parsed log line under its level and template.

@@ -16,6 +16,7 @@ import msgspec
 from engine.telemetry.adapters.log_prefixes import seconds_of, split_level_prefix, unwrap_line
 from engine.telemetry.known_causes import cause_in, reports_known_cause
 from engine.telemetry.levels import find_level, severity_of, without_harmless
+from engine.telemetry.log_fields import with_source
 from engine.telemetry.records import MAX_BODY, LogRecord
 from engine.telemetry.severity import looks_like_failure
 from engine.telemetry.stacks import Stack, StackLineKind, stack_within_limit, without_frames
@@ -87,6 +88,8 @@ class _ParsedLine(NamedTuple):
     by: str = ""
     """The writer named in the collector's prefix, or empty."""
     stack: str = ""
+    source: str = ""
+    """The JSON object from which ``body`` was taken, or empty."""
 
 
 class LogReader:
@@ -178,6 +181,7 @@ class LogReader:
         else:
             severity = self._unstated(said, part)
         stack = (said.stack or stack_within_limit(said.body)) if severity in _PROBLEM_LEVELS else ""
+        body = with_source(body, said.source)
         return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
 
     def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
@@ -279,7 +283,8 @@ def _object(text: str, now_s: float) -> _ParsedLine | None:
     body = f"{body} [{thrown}]" if thrown else body
     trace = found.get("trace_id", found.get("traceid"))
     trace_id = trace[:64] if isinstance(trace, str) else ""
-    return _ParsedLine(at_s, severity_of(level_in(found)), body, trace_id, stack=stack_in(found))
+    severity = severity_of(level_in(found))
+    return _ParsedLine(at_s, severity, body, trace_id, stack=stack_in(found), source=text)
 
 
 def _journald(line: str, now_s: float) -> _ParsedLine | None:
