@@ -9,14 +9,26 @@ from controlroom.console.command_sender import ConsoleCommandSender
 from controlroom.console.modals import ListDialog
 from engine.core.types import MuteEnded, MuteStarted
 from engine.stream.commands import Operator
-from engine.stream.mutes import DURATIONS_S, IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
+from engine.stream.mutes import (
+    DURATIONS_S,
+    IF_MUTED,
+    IF_UNMUTED,
+    NEVER_WORKED,
+    describe_mute,
+    labelled_mute,
+)
 from engine.stream.state import MuteTargetRow, ScreenState
 from engine.stream.wire import SignedCommand
 
 
 def ask_what_to_mute(app: App[Any], sender: ConsoleCommandSender, state: ScreenState) -> None:
     """Let the user pick a target and a duration, confirm them and send the command."""
-    muted = {key: it for key, it in state.mutes.items() if it.origin != NEVER_WORKED}
+    muted = {
+        key: labelled_mute(it, state)
+        for key, it in state.mutes.items()
+        if it.origin != NEVER_WORKED
+    }
+    targets = {key: labelled_mute(it, state) for key, it in state.mute_targets.items()}
 
     def picked(target: str | None) -> None:
         if target and (mute := muted.get(target)):
@@ -27,7 +39,7 @@ def ask_what_to_mute(app: App[Any], sender: ConsoleCommandSender, state: ScreenS
                 lambda by, now_ms: by.order(lambda it: MuteEnded(it, target), now_ms),
             )
         elif target:
-            row = state.mute_targets[target]
+            row = targets[target]
             choices = {it: it for it, seconds in DURATIONS_S.items() if seconds or row.can_recover}
             app.push_screen(
                 ListDialog(f"Mute {row.kind} {row.name}", choices), partial(confirm, row)
@@ -45,7 +57,7 @@ def ask_what_to_mute(app: App[Any], sender: ConsoleCommandSender, state: ScreenS
             f"Mute {row.kind} {row.name} {duration}?", [row.statement, IF_MUTED], "mute", build
         )
 
-    others = [it for key, it in state.mute_targets.items() if key not in muted]
+    others = [it for key, it in targets.items() if key not in muted]
     items = {it.target: f"Mute {it.statement}" for it in others if it.problem}
     items |= {key: f"Unmute {it.statement}" for key, it in muted.items()}
     items |= {it.target: f"Mute {it.statement}" for it in others}

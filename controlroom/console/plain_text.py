@@ -22,6 +22,7 @@ from engine.stream.connection import (
     ReplyReceived,
     StateReceived,
 )
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import author_label, event_label, status_label
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
 from engine.stream.state_delta import list_delta
@@ -233,6 +234,7 @@ def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:
         ("impact", brief.impact),
         ("cause", brief.cause),
         *(("evidence", it) for it in brief.evidence),
+        *(("diff", it) for it in brief.diff),
         *(("path", it) for it in brief.request_path),
     ]
     fix = [
@@ -265,8 +267,7 @@ def _about_brief(before: IncidentRow | None, now: IncidentRow) -> list[tuple[str
 
 
 def _ended(incident: IncidentRow) -> str:
-    seconds = (incident.closed_ms - incident.opened_ms) / 1000
-    return f"{incident.key}: {status_label(incident.shown_status)}, {seconds:.1f} s after it was opened"
+    return f"{incident.key}: {status_label(incident.shown_status)}, took {duration_label(incident)}"
 
 
 class EventLineFormatter:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from controlroom.shared.row_accessors import cause_text
 from engine.stream.briefs import SEVERITY_NAMES, FixStep, IncidentBrief
-from engine.stream.labels import status_label
+from engine.stream.incident_status import state_label
 from engine.stream.queries import IncidentDetails
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
 
@@ -42,7 +42,7 @@ def brief_of(row: IncidentRow) -> IncidentBrief:
     affected = ", ".join(row.blast_radius) or "no other service"
     return IncidentBrief(
         headline=row.title,
-        state=status_label(row.shown_status).capitalize(),
+        state=state_label(row.shown_status),
         cause=cause_text(row),
         evidence=(finding.statement,) if finding and finding.statement != row.cause else (),
         what_changed=row.what_changed or (),
@@ -78,6 +78,11 @@ class DisplayedIncident(NamedTuple):
     trend: TrendRow | None
     row: IncidentRow | None
     """The incident's row, to which commands apply. None for an incident that only a query returns."""
+
+    @property
+    def started_ms(self) -> int:
+        """The time from which the incident's duration is counted."""
+        return self.row.started_ms if self.row is not None else self.opened_ms
 
     @classmethod
     def of(cls, row: IncidentRow, state: ScreenState) -> "DisplayedIncident":

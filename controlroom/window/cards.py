@@ -5,13 +5,16 @@ The painter decides the pixel layout. Every status has a symbol and a word as we
 
 from typing import NamedTuple
 
+from controlroom.shared.incidents import brief_of
 from controlroom.shared.row_accessors import cause_text
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
 from engine.stream.briefs import SEVERITY_NAMES
-from engine.stream.labels import status_label
-from engine.stream.state import IncidentRow, ScreenState, SwarmRow
+from engine.stream.changes import with_short_paths
+from engine.stream.incident_status import duration_label, state_label
+from engine.stream.service_status import slo_health
+from engine.stream.state import Health, IncidentRow, ScreenState, SwarmRow
 
 MAX_LINE_CHARS = 96
 """Maximum line length in characters. Longer lines are truncated with an ellipsis."""
@@ -107,8 +110,7 @@ def incident_card(state: ScreenState) -> Card:
     if row is None:
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
     word, colour = _status(row)
-    took_ms = (row.closed_ms or state.at_ms) - row.opened_ms
-    since = f"{'took' if row.closed_ms else 'for'} {_format_duration(took_ms)}"
+    since = f"{'took' if row.closed_ms else 'for'} {duration_label(row, state.at_ms)}"
     rows: list[Row] = [
         *headline_rows(row),
         CardText((CardSpan(word, colour),), (CardSpan(since, DIM, mono=True),)),
@@ -117,7 +119,7 @@ def incident_card(state: ScreenState) -> Card:
     if cause := cause_sentence(row):
         rows += _labelled("cause", cause, 4)
     if row.blamed_changes and row.what_changed:
-        rows += _labelled("changed", row.what_changed[0], 3)
+        rows += _labelled("changed", with_short_paths(row.what_changed[0], 0), 3)
     if row.held and not row.closed_ms:
         rows.append(
             CardText((CardSpan("blocked   ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
@@ -168,7 +170,7 @@ def _no_incident_rows(state: ScreenState) -> list[Row]:
 
 
 def _status(row: IncidentRow) -> tuple[str, Colour]:
-    word = cut(status_label(row.shown_status), 20)
+    word = cut(brief_of(row).state or state_label(row.shown_status), 32)
     if row.is_unverified:
         return f"? {word}", WARN
     if row.status in ("recovered", "subsided", "unfounded", "ended by itself or by people"):
@@ -176,7 +178,7 @@ def _status(row: IncidentRow) -> tuple[str, Colour]:
     if row.status in ("handed over", "taken over", "only observed"):
         return f"■ {word}", WARN
     if row.needs_approval:
-        return "! approval required", WARN
+        return f"! {word}", WARN
     if row.status == "claimed":
         return f"? {word}", WARN
     # A fix is in progress. The cross is reserved for incidents that have no response yet.
@@ -188,7 +190,8 @@ def _slo(state: ScreenState) -> list[Row]:
     slo = state.slo
     if slo is None:
         return _users(state)
-    word, colour = ("✓ green", OK) if slo.green else ("✖ red", BAD)
+    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recent failures", WARN)}
+    word, colour = looks.get(slo_health(slo), ("✖ red", BAD))
     said = CardText(
         (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),
         (CardSpan(f"{100 * slo.success:.0f}% ok", INK, mono=True),),

@@ -35,6 +35,7 @@ from controlroom.window.scene.palette import (
 )
 from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
+from engine.stream.changes import with_short_paths
 from engine.stream.labels import author_label, event_label, phase_label
 from engine.stream.state import IncidentRow, LinkRow, ScreenState, ServiceRow
 from engine.stream.system_map import site_figures, status_of
@@ -338,7 +339,8 @@ def _incident(state: ScreenState) -> Card | None:
     ]
     findings = row.brief.evidence if row.brief is not None else ()
     rows += _section("evidence", findings)
-    rows += _section("what changed", row.what_changed or ())
+    rows += _section("what changed", [with_short_paths(it) for it in row.what_changed or ()])
+    rows += [text(it, mono=True) for it in (row.brief.diff if row.brief is not None else ())]
     if row.finding is not None and row.finding.next_command:
         rows += [heading("next command"), *wrapped(row.finding.next_command, most=6)]
     if state.slo is not None:

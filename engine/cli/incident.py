@@ -28,6 +28,7 @@ from engine.core.io.standard_keys import with_standard_keys
 from engine.core.types import FaultKind
 from engine.stream import local_instances
 from engine.stream.briefs import SEVERITY_NAMES
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter
 from engine.stream.remote_queries import CLIENT_COLUMNS_ENV
@@ -313,11 +314,10 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
 
 def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
     from engine.incidents.postmortem.escaping import plain
-    from engine.incidents.postmortem.wording import format_elapsed
 
     cells: list[tuple[str, ...]] = [_COLUMNS]
     for row in rows:
-        took = format_elapsed(row.closed_ms - row.opened_ms) if row.closed_ms else lasting
+        took = duration_label(row) if row.closed_ms else lasting
         began = f"{datetime.fromtimestamp(row.opened_ms / 1_000).astimezone():%Y-%m-%d %H:%M:%S}"
         severity = SEVERITY_NAMES.get(row.severity, "-")
         cells.append(

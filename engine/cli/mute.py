@@ -21,9 +21,9 @@ from engine.core.paths import DataPaths
 from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteOrigin, MuteStarted
 from engine.core.types.mutes import MAX_MUTE_MS
 from engine.stream.local_instances import EngineLocator
-from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
+from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute, labelled_mute
 from engine.stream.remote import RemoteEngine
-from engine.stream.service_names import row_named, service_label
+from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 from engine.telemetry.log_redaction import printable
 
@@ -133,11 +133,6 @@ def _select(typed: str, state: ScreenState, rows: Mapping[str, Row], what: str) 
     return row
 
 
-def _labelled(row: MuteRow, state: ScreenState) -> MuteRow:
-    name = service_label(state, row.name) if row.kind == MuteKind.SERVICE else row.name
-    return msgspec.structs.replace(row, name=name)
-
-
 async def _state(
     where: DataPaths | RemoteEngine,
     until: Callable[[ScreenState], bool] = lambda it: bool(it.mute_targets),
@@ -160,7 +155,7 @@ def _print(rows: list[MuteRow], state: ScreenState, *, as_json: bool) -> None:
     if as_json:
         print(json.dumps({"mutes": [msgspec.structs.asdict(it) for it in rows]}, indent=2))
         return
-    lines = (f"{_labelled(it, state).statement}\n  {describe_mute(it)}" for it in rows)
+    lines = (f"{labelled_mute(it, state).statement}\n  {describe_mute(it)}" for it in rows)
     print(printable("\n".join(lines)) or "Nothing is muted, and there are no known problems.")
 
 
@@ -209,4 +204,4 @@ async def _unmute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     if row.origin == NEVER_WORKED:
         raise CommandError("this site has never worked. It can page once a probe has succeeded")
     await submit_and_wait(OperatorClient(where), lambda it: MuteEnded(it, row.target), TIMEOUT_S)
-    print(printable(f"Unmuted {row.kind} {_labelled(row, state).name}. {IF_UNMUTED}"))
+    print(printable(f"Unmuted {row.kind} {labelled_mute(row, state).name}. {IF_UNMUTED}"))

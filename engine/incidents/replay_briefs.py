@@ -119,7 +119,9 @@ class ReplayBriefs:
         return replace(row, log_line=line, log_trace=example.trace, log_ms=example.at_ms)
 
     def _as_stored(self, row: IncidentRow) -> IncidentRow:
-        """Return ``row`` with the brief that the engine displayed at this stage, if it is stored."""
+        """Return ``row`` with the start and the brief that the engine displayed, if they are stored."""
+        if row.key in self._details and 0 < self._details[row.key].began_ms < row.opened_ms:
+            row = replace(row, began_ms=self._details[row.key].began_ms)
         found: IncidentBrief | None = None
         for it in self._stored.get(row.key, ()):
             is_due = it.at_ms <= self._now_ms + (0 if found else LATE_MS)

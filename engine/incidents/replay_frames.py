@@ -11,6 +11,7 @@ from engine.incidents.views import Projection
 from engine.incidents.views.replay_overlay import ReplayOverlay
 from engine.stream.findings import FindingsByIncident
 from engine.stream.recording import RecordedState
+from engine.stream.service_status import with_service_status
 from engine.stream.state import ScreenState
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -69,7 +70,7 @@ def frames_of(
         state = remembered.beside(projection.state(now_ms), now_ms)
         if briefs is not None and stored is not None:
             state = briefs.in_state(stored.in_state(state))
-        yield RecordedState(at_ns, state)
+        yield RecordedState(at_ns, with_service_status(state))
 
 
 def _advanced(now_ms: int, at_ms: int) -> int:

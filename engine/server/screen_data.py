@@ -179,7 +179,8 @@ class ScreenData:
             return replace(known, suspects=with_observed_exits(suspects, self._window))
         if incident.status.is_closed:
             findings = self._projection.findings.get(incident.key, ())
-            context = SummaryContext(row.opened_ms, row.closed_ms, findings=findings)
+            since_ms = (known.since_ms if known is not None else 0) or row.opened_ms
+            context = SummaryContext(since_ms, row.closed_ms, findings=findings)
             return build_summary(incident, self._machine, context)
         opened_ms = self._projection.story.opened_ms
         return open_incident_summary(incident, self._machine, self._window, opened_ms, None)

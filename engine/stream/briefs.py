@@ -89,3 +89,5 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """A model's investigation of the incident, if there is one. It has no influence on the other fields."""
     request_path: tuple[str, ...] = ()
     """The tested hops of a failing request, as ``inspect`` prints them."""
+    diff: tuple[str, ...] = ()
+    """The first changed lines of the blamed change, with secrets masked."""

@@ -1,10 +1,14 @@
 """The form in which commands, notifications, UI clients and JSON output present a change. No I/O."""
 
+import re
+
 import msgspec
 from msgspec.structs import replace
 
 PENDING = "pending"
 """The ``verdict`` of a change that the agents have not judged yet."""
+MAX_PATH_CHARS = 44
+_PATH = re.compile(r"(?<!\S)(?:/[^\s/]+){3,}")
 SHORT_ID_CHARS = 8
 UNHEALTHY_CHECK = "change.unhealthy"
 """The ``check`` of the warning about an unhealthy change."""
@@ -149,3 +153,19 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
     """If no change is listed, what was compared during ``quiet_ms``, such as ``firewall rules``."""
     comparison: str = ""
     """How the instance that has the cause differs from a healthy one. Empty if there is none."""
+
+
+def with_short_paths(text: str, max_chars: int = MAX_PATH_CHARS) -> str:
+    """Drop the first directories of each path in ``text`` that is longer than ``max_chars``.
+
+    The file and its directory are always kept, as in ``…/cart/current``.
+    """
+
+    def shortened(found: re.Match[str]) -> str:
+        parts = found[0].split("/")[1:]
+        tails = (f"…/{'/'.join(parts[first:])}" for first in range(1, len(parts) - 2))
+        shortest = f"…/{'/'.join(parts[-2:])}"
+        fitting = (it for it in (found[0], *tails) if len(it) <= max_chars)
+        return next(fitting, shortest)
+
+    return _PATH.sub(shortened, text)

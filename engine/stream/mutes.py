@@ -1,11 +1,16 @@
 """The names and texts of mutes, which all UI clients share. No I/O."""
 
 from datetime import UTC, datetime, tzinfo
+from typing import TypeVar
+
+from msgspec.structs import replace
 
 from engine.core.codec import digest_of
 from engine.core.types import MuteKind, MuteOrigin
-from engine.stream.state import MuteRow
+from engine.stream.service_names import service_label
+from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
+_Row = TypeVar("_Row", MuteRow, MuteTargetRow)
 NEVER_WORKED = "never-worked"
 """The origin of a site that is a known problem. It is not in the ledger, and cannot be unmuted."""
 DURATIONS_S = {
@@ -37,3 +42,9 @@ def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:
     end = datetime.fromtimestamp(row.until_ms / 1_000, UTC).astimezone(zone)
     until = f"{end:%b %d %H:%M %Z}" if row.until_ms else "it recovers"
     return f"muted by {row.operator} until {until}{f': {row.reason}' if row.reason else ''}"
+
+
+def labelled_mute(row: _Row, state: ScreenState) -> _Row:
+    """Return a mute or its target with the name that other views show, such as ``shop on app2``."""
+    is_service = row.kind == MuteKind.SERVICE
+    return replace(row, name=service_label(state, row.name)) if is_service else row

@@ -8,13 +8,11 @@ import msgspec
 from engine.core.types import FaultKind
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
+from engine.stream.incident_status import NOTHING_DONE as NOTHING_DONE
+from engine.stream.incident_status import NOTHING_YET as NOTHING_YET
+from engine.stream.incident_status import fix_label
 from engine.stream.recording import Progress, StreamRecording
 from engine.stream.state import UNVERIFIED_STATUS, StreamRow
-
-NOTHING_DONE = "no automatic fix"
-"""Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
-NOTHING_YET = "no fix so far"
-"""The same for an open incident, in which a fix may be waiting for approval."""
 
 
 class PastIncident(StreamRow, frozen=True):
@@ -27,7 +25,7 @@ class PastIncident(StreamRow, frozen=True):
     """A short description of the problem."""
     status: str
     opened_ms: int
-    """Time of the first agent's report, in Unix milliseconds."""
+    """Time of the first failed request or the first agent's report, in Unix milliseconds."""
     closed_ms: int = 0
     """Time at which the incident was closed, or 0 while it is open."""
     service: str = ""
@@ -89,9 +87,14 @@ class PastIncident(StreamRow, frozen=True):
 
     @property
     def done(self) -> str:
-        """Description of the action taken or, if none is recorded, the latest operator note."""
-        nothing = NOTHING_DONE if self.closed_ms else NOTHING_YET
-        return self.repair or (f"note: “{self.noted}”" if self.noted else nothing)
+        """The action taken or else the latest operator note, followed by a fix that waits or runs."""
+        done = self.repair or (self.noted and f"note: “{self.noted}”")
+        return fix_label(self.status, done, is_closed=bool(self.closed_ms))
+
+    @property
+    def started_ms(self) -> int:
+        """The time from which the incident's duration is counted."""
+        return self.opened_ms
 
     @property
     def is_vague(self) -> bool:

@@ -11,6 +11,11 @@ def service_label(state: ScreenState, name: str) -> str:
     return name if row is None else row.label
 
 
+def names_of(state: ScreenState) -> set[str]:
+    """Return the words with which the services' names and labels begin."""
+    return {name for it in state.services.values() for name in (it.name, it.service) if name}
+
+
 def row_named(services: Mapping[str, ServiceRow], name: str) -> ServiceRow | None:
     """Return the row that has this name, or that ``SERVICE-NODE``, ``SERVICE@NODE`` or a label stands for."""
     found = (

@@ -218,6 +218,17 @@ class IncidentRow(StreamRow, frozen=True):
     """The steps that an undo of this plan would run now. Empty if none; null if not reported."""
     is_unverified: bool | None = None
     """Whether the incident was closed without evidence of a recovery. Null if not reported."""
+    began_ms: int | None = None
+    """The time of the first failed request, if it preceded ``opened_ms``. Otherwise null."""
+    services: tuple[str, ...] | None = None
+    """The services that cause the incident or, before a diagnosis, show it. Null if not reported."""
+    notice: str | None = None
+    """The start of the entry of ``ScreenState.notices`` about this incident. Null if there is none."""
+
+    @property
+    def started_ms(self) -> int:
+        """The time from which the incident's duration is counted."""
+        return self.began_ms or self.opened_ms
 
     @property
     def shown_status(self) -> str:

@@ -1,11 +1,12 @@
 """The order, health and texts of sites and of the map, which all UI clients share. No I/O."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from engine.core.types import MuteKind, MuteOrigin
-from engine.stream.state import Health, MapLine, MuteRow, ScreenState, SiteRow
+from engine.stream.service_status import PROBES_FAIL, REQUESTS_FAIL, incident_note, outage_note
+from engine.stream.state import Health, MapLine, MuteRow, ScreenState, ServiceRow, SiteRow
 
 STATE_WORDS = {
     Health.BROKEN: "down",
@@ -62,16 +63,6 @@ def site_status(state: ScreenState, site: SiteRow) -> MapStatus:
     return MapStatus(site.health, site.detail, mute, site.incident)
 
 
-def outage_note(sites: Sequence[SiteRow]) -> str:
-    """Return the note of an otherwise healthy service whose ``sites`` are down."""
-    return f"site {sites[0].name} is down" if len(sites) == 1 else f"{len(sites)} sites are down"
-
-
-def down_sites_of(sites: Iterable[SiteRow], service: str) -> list[SiteRow]:
-    """Return the sites of ``service`` that are down."""
-    return [it for it in sites if service in it.failing_services]
-
-
 def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
     """Return the status of a site, a service or an external dependency."""
     if kind == "site" and name in state.sites:
@@ -81,11 +72,23 @@ def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
     if kind != "service" or (row := state.services.get(name)) is None:
         return MapStatus(Health.UNKNOWN)
     mute = state.mutes.get(MuteKind.SERVICE.target(name))
-    down = down_sites_of(state.sites.values(), name) if row.health is Health.WARN else []
-    if mute is None and down and row.note == outage_note(down):
-        mutes = [site_status(state, it).mute for it in down]
-        mute = mutes[0] if all(mutes) else None
+    if mute is None and row.health is Health.WARN:
+        mute = _mute_of_reason(state, row)
     return MapStatus(row.health, row.worked_on or row.note, mute, is_service=True)
+
+
+def _mute_of_reason(state: ScreenState, row: ServiceRow) -> MuteRow | None:
+    """Return the mute of the incident or the sites because of which a service is degraded."""
+    for incident in filter(None, (state.incident, *state.beside.values())):
+        if row.note == incident_note(incident, row.name):
+            return next((it for it in state.mutes.values() if incident.key in it.incidents), None)
+    down = [it for it in state.sites.values() if row.name in it.failing_services]
+    if row.note in (REQUESTS_FAIL, PROBES_FAIL):
+        down = [it for it in state.sites.values() if it.failing_services and it.proxy == row.name]
+    elif not down or row.note != outage_note(down):
+        return None
+    mutes = [site_status(state, it).mute for it in down]
+    return mutes[0] if mutes and all(mutes) else None
 
 
 def line_status(state: ScreenState, line: MapLine) -> MapStatus | None:

@@ -10,6 +10,7 @@ from engine.checks import wording
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.durations import format_time_span as format_time_span
 from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
 from engine.summary.actions import actor_name
 from engine.summary.builder import is_about_database
@@ -47,6 +48,7 @@ _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
+_IDENTIFIER = re.compile(r"[\d_]")
 _SITE = r"[\w*-]+(?:\.[\w-]+)+"
 _LEADING_SITES = re.compile(
     rf"{_SITE}(?:(?:, | and ){_SITE})*(?=(?: and other sites)?: | (?:is|was) down)"
@@ -86,9 +88,16 @@ _ESCALATED_WITHOUT_FIX = (
 )
 
 
-def capitalize_first(text: str) -> str:
-    """Return ``text`` with its first letter in upper case, unless it begins with a host name."""
-    return text if _HOST_NAME.match(text) else text[:1].upper() + text[1:]
+def capitalize_first(text: str, names: Iterable[str] = ()) -> str:
+    """Return ``text`` with its first letter in upper case, unless it begins with a name.
+
+    A name is a host name, a word with a digit or an underscore, or one of ``names``.
+    """
+    first = text.partition(" ")[0].rstrip(":,").removesuffix("'s")
+    if _HOST_NAME.match(text) or _IDENTIFIER.search(first):
+        return text
+    is_name = any(first == it.partition(" ")[0] for it in names)
+    return text if is_name else text[:1].upper() + text[1:]
 
 
 # --- the problem ----------------------------------------------------------------------------------
@@ -303,15 +312,25 @@ def sites_in_headline(text: str) -> list[str]:
 
 
 def _short_problem(account: IncidentSummary) -> str:
-    cause = account.cause
+    cause, names = account.cause, service_names(account)
     if cause is None:
         symptom = _first_clause(strip_measurements(_observed_symptom(account)))
-        return capitalize_first(symptom or _assumed_symptom(account))
+        return capitalize_first(symptom or _assumed_symptom(account), names)
     if cause.finding is not None:
-        return capitalize_first(_first_clause(cause.finding.statement))
+        return capitalize_first(_first_clause(cause.finding.statement), names)
     text = broke(cause, over=account.is_over or _has_recovered(account))
     status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
-    return capitalize_first(text.removesuffix(f": {cause.complaint}")) + status
+    return capitalize_first(text.removesuffix(f": {cause.complaint}"), names) + status
+
+
+def service_names(account: IncidentSummary) -> list[str]:
+    """Return the names of the services with which a sentence about an incident may begin."""
+    return [
+        account.subject_name,
+        *(it.name for it in account.suspects),
+        *(it.service for it in account.findings),
+        *(it.service for it in account.alerts),
+    ]
 
 
 def _first_clause(statement: str) -> str:
@@ -667,20 +686,3 @@ def with_repeat_counts(deeds: Iterable[str]) -> list[str]:
 
 def _join_action_texts(deeds: list[IncidentAction]) -> str:
     return join_with_and(list(dict.fromkeys(it.text for it in deeds)))
-
-
-def format_time_span(ms: int) -> str:
-    """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
-    seconds = max(0, ms) / 1_000
-    if seconds < 9.95:
-        return f"{seconds:.1f} s"
-    left = round(seconds)
-    for size, unit, part, smaller in (
-        (86_400, "d", 3_600, "h"),
-        (3_600, "h", 60, "min"),
-        (60, "min", 1, "s"),
-    ):
-        if left >= size:
-            rest = left % size // part
-            return f"{left // size} {unit}" + (f" {rest} {smaller}" if rest else "")
-    return f"{left} s"

@@ -125,15 +125,20 @@ class ImpactMeter:
         """Probe results, weighted by time because the probe runs continuously."""
         self._requests = _FailureCounter()
         self._unserved = _DowntimeCounter()
+        self._slo_failed_ms = 0
+        """When the SLO probe began to fail."""
 
     def see(self, state: ScreenState) -> None:
         """Update this incident's running totals of requests and failures from a new state snapshot."""
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
         self._at_ms = state.at_ms  # Also when the clock was set back.
         if is_discontinuous(passed_ms):
-            self._unserved = _DowntimeCounter()
+            self._unserved, self._slo_failed_ms = _DowntimeCounter(), 0
             self._is_whole &= passed_ms < 0  # A step back loses no requests; a pause does.
         self._unserved.add(it for it in state.links.values() if it.caller == PROBE_CALLER)
+        if state.slo is not None and not state.slo.green:
+            failed_ms = state.at_ms - state.slo.held_ms
+            self._slo_failed_ms = min(self._slo_failed_ms or failed_ms, failed_ms)
         if not 0 < passed_ms <= MAX_GAP_MS:
             return
         outside = [it for it in state.links.values() if it.caller not in state.services]
@@ -162,7 +167,7 @@ class ImpactMeter:
             round(self._requests.asked) if self._is_whole and not is_promised else 0,
             lasted_ms or (self._unserved.lasted_ms(self._at_ms) if is_over else 0),
             well_since_ms=best.last_ms if is_well else 0,
-            since_ms=self._unserved.since_ms,
+            since_ms=self._unserved.since_ms or self._slo_failed_ms,
         )
 
 
@@ -210,6 +215,8 @@ class ImpactTracker:
         """The final user impact of each closed incident. It is computed only once."""
         self.told: dict[str, IncidentSummary] = {}
         """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
+        self.began: dict[str, int] = {}
+        """When each incident began, or 0 if no failure preceded its detection."""
         self.commits: tuple[CommitRange, ...] = ()
         """The commits between the releases that the summaries in ``told`` mention."""
         self.change_history: ChangeHistory | None = None
@@ -257,8 +264,9 @@ class ImpactTracker:
             del self._by_incident[key]
             self.told.pop(key, None)
             self.traffic.pop(key, None)
-        for key in list(self.over)[:-MAX_TRACKED_INCIDENTS]:
-            del self.over[key]
+        for by_incident in (self.over, self.began):
+            for key in list(by_incident)[:-MAX_TRACKED_INCIDENTS]:
+                del by_incident[key]
 
     def _begun(self, now_ms: int) -> ImpactMeter:
         """Create the user impact meter for a new incident.
@@ -307,6 +315,7 @@ class ImpactTracker:
                 tuple(one.commits for one in it.changes if one.commits is not None),
                 self.over.get(key),
                 it.what_changed,
+                self.began.get(key, 0),
             )
             for key, it in self.told.items()
         }

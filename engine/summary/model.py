@@ -128,6 +128,8 @@ class OffLedgerDetails(SummaryStruct, frozen=True):
     felt: UserImpact | None = None
     """The total user impact. None while the incident is open, or if no engine measured it."""
     what_changed: WhatChanged | None = None
+    began_ms: int = 0
+    """The start that the engine displayed, if it preceded the detection."""
 
 
 class IncidentAction(SummaryStruct, frozen=True):

@@ -24,6 +24,8 @@ from engine.core.types import (
     IncidentCorroborated,
     IncidentDiagnosed,
     IncidentOpened,
+    MaintenanceEnded,
+    MaintenanceStarted,
     Operation,
     PlanProposed,
     PlanRequested,
@@ -86,7 +88,7 @@ def labelled_plan(machine: IncidentStateMachine | None, plan: RemediationPlan) -
 
 
 def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> Operation:
-    """Return an operation whose anomalies, hypotheses or plan have labels."""
+    """Return an operation whose anomalies, hypotheses, plan or services have labels."""
 
     def with_evidence(it: Hypothesis) -> Hypothesis:
         cited = (replace(one, signal=labelled_signal(machine, one.signal)) for one in it.evidence)
@@ -104,6 +106,10 @@ def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> O
             )
         case PlanProposed() | PlanRequested():
             return replace(operation, plan=labelled_plan(machine, operation.plan))
+        case MaintenanceStarted() | MaintenanceEnded():
+            return replace(
+                operation, services=tuple(label(machine, it) for it in operation.services)
+            )
         case _:
             return operation
 

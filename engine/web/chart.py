@@ -182,14 +182,15 @@ def _plot(series: Series, markers: Iterable[Marker], described: str, zone: tzinf
         f'<path class="below" d="{line}V{_HEIGHT}H{first}Z"/><path class="curve" d="{line}"/>'
         for line, first in _lines(series.values, series.top)
     )
+    clock = "%H:%M:%S" if series.end_ms - series.start_ms < 180_000 else "%H:%M"
     grid = "".join(f'<line class="grid" x2="100%" y1="{it}" y2="{it}"/>' for it in ("0", "100%"))
     return (
         f'<svg class="plot {series.tone}" role="img" aria-label="{attribute(described)}">{grid}'
         f'<svg viewBox="0 0 {max(1, len(series.values) - 1)} {_HEIGHT}" preserveAspectRatio="none" '
         f'overflow="visible">{shapes}</svg>{"".join(_marks(series, markers))}</svg>'
         + _axis(
-            format_time(series.start_ms, zone, "%H:%M"),
-            format_time(series.end_ms, zone, "%H:%M %Z"),
+            format_time(series.start_ms, zone, clock),
+            format_time(series.end_ms, zone, f"{clock} %Z"),
         )
     )
 

@@ -9,7 +9,14 @@ from html import escape
 
 from engine.core.installation import COMMAND
 from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
-from engine.stream.mutes import DURATIONS_S, IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute
+from engine.stream.mutes import (
+    DURATIONS_S,
+    IF_MUTED,
+    IF_UNMUTED,
+    NEVER_WORKED,
+    describe_mute,
+    labelled_mute,
+)
 from engine.stream.state import IncidentRow, MuteTargetRow, ScreenState
 from engine.summary.formatting import capitalize_first
 from engine.web.exchange import Session
@@ -65,7 +72,7 @@ def mute_controls(session: Session | None, state: ScreenState, zone: tzinfo | No
     """Render the mutes and known problems and, for an enrolled device, the buttons that change them."""
     can_sign, entries = session is not None and bool(session.device), []
     for it in state.mutes.values():
-        about = paragraph(capitalize_first(it.statement))
+        about = paragraph(capitalize_first(labelled_mute(it, state).statement))
         entry = about + paragraph(capitalize_first(describe_mute(it, zone)), "hint")
         if can_sign and it.origin != NEVER_WORKED:
             confirmation = f"<h1>Unmute this?</h1>{about}{paragraph(IF_UNMUTED)}"
@@ -77,7 +84,9 @@ def mute_controls(session: Session | None, state: ScreenState, zone: tzinfo | No
             f'<p class="hint">To mute or unmute in this browser, enrol it with {_HOW_TO_ENROL}.</p>'
         )
         return items(entries) + hint if entries else ""
-    others = [it for key, it in state.mute_targets.items() if key not in state.mutes]
+    others = [
+        labelled_mute(it, state) for key, it in state.mute_targets.items() if key not in state.mutes
+    ]
     others.sort(key=lambda it: (not it.problem, it.target))
     offers = items(map(_mute_buttons, others[:MAX_MUTE_TARGETS]))
     if len(others) > MAX_MUTE_TARGETS:

@@ -3,7 +3,8 @@
 import math
 from datetime import tzinfo
 
-from engine.notify.message import format_seconds
+from engine.core.durations import format_time_span
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentHistory
@@ -77,7 +78,7 @@ def history_page(
 
 
 def _duration(milliseconds: int | None) -> str:
-    return NOT_MEASURED if milliseconds is None else format_seconds(milliseconds // 1_000)
+    return NOT_MEASURED if milliseconds is None else format_time_span(milliseconds)
 
 
 def _availability(fraction: float | None) -> str:
@@ -88,10 +89,10 @@ def _availability(fraction: float | None) -> str:
 
 
 def _incident(it: PastIncident, zone: tzinfo | None) -> str:
-    lasted = f", lasted {_duration(it.closed_ms - it.opened_ms)}" if it.closed_ms else ""
+    lasted = f", lasted {duration_label(it)}" if it.closed_ms else ""
     return (
         f'<a class="entry" href="{incident_url(it.key)}"><p class="meta">{severity_badge(it.severity)}'
         f'<span class="badge {"unknown" if it.closed_ms else "warn"}">{text(status_label(it.shown_status))}'
         f"</span><span>#{text(it.number)} · {format_time(it.opened_ms, zone, '%b %d, %H:%M %Z')}{lasted}"
-        f"</span></p><b>{text(capitalize_first(it.title))}</b><small>{text(it.done)}</small></a>"
+        f"</span></p><b>{text(capitalize_first(it.title, (it.label, *it.services)))}</b><small>{text(it.done)}</small></a>"
     )

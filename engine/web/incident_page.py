@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from datetime import tzinfo
 from typing import NamedTuple
 
-from engine.notify.message import format_seconds
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.event_kinds import CONSENSUS_KINDS
-from engine.stream.labels import event_label, event_text, status_label
+from engine.stream.incident_status import duration_label, incident_trend, state_label
+from engine.stream.labels import event_label, event_text
 from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentDetails
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
@@ -37,7 +37,7 @@ RECENT_EVENTS = 6
 """The number of timeline entries that are visible without expanding the timeline."""
 VISIBLE_EVIDENCE = 2
 LONG_HEADLINE = 60
-"""The length above which a headline is shortened on a phone. The impact and the cause follow in full."""
+"""The length above which a headline has smaller type on a phone."""
 RELOAD_S = 20
 
 
@@ -56,6 +56,11 @@ class IncidentView(NamedTuple):
     markers: Sequence[Marker] = ()
     services: Sequence[str] = ()
     """The services to whose pages the incident page links."""
+
+    @property
+    def started_ms(self) -> int:
+        """The time from which the incident's duration is counted."""
+        return self.row.started_ms if self.row is not None else self.opened_ms
 
 
 class PageExtras(NamedTuple):
@@ -79,8 +84,8 @@ def incident_rows(state: ScreenState) -> list[IncidentRow]:
 def brief_of(row: IncidentRow) -> IncidentBrief:
     """Return an incident's brief. For a recording made before briefs existed, use the row's texts."""
     return row.brief or IncidentBrief(
-        row.title,
-        capitalize_first(status_label(row.shown_status)),
+        capitalize_first(row.title, (row.suspect or "",)),
+        state_label(row.shown_status),
         cause=row.cause or "",
         what_changed=row.what_changed or (),
         fix=(FixStep(row.plan),) if row.plan else (),
@@ -127,8 +132,8 @@ def status_line(view: IncidentView, now_ms: int, zone: tzinfo | None) -> str:
     """Render an incident's severity, state, number and duration."""
     brief, when = view.brief, ""
     if view.opened_ms:
-        lasted = format_seconds(((view.closed_ms or now_ms) - view.opened_ms) // 1_000)
-        began = format_time(view.opened_ms, zone, "%b %d, %H:%M %Z")
+        lasted = duration_label(view, now_ms)
+        began = format_time(view.started_ms, zone, "%b %d, %H:%M %Z")
         when = f" · {began}, lasted {lasted}" if view.closed_ms else f" · for {lasted}"
     tone = "unknown" if view.closed_ms else "warn"
     state = f'<span class="badge {tone}">{text(brief.state)}</span>' if brief.state else ""
@@ -152,14 +157,19 @@ def incident_page(
     size = ' class="long"' if brief.cause and len(brief.headline) > LONG_HEADLINE else ""
     parts = {
         "heading": status_line(view, now_ms, zone)
-        + f"<h1{size}>{text(capitalize_first(brief.headline))}</h1>"
+        + f"<h1{size}>{text(brief.headline)}</h1>"
         + paragraph(" · ".join(f"{label} {name}" for label, name in people if name), "hint"),
         "primary": card(
             "Impact", paragraph(brief.impact, "lead") + (_chart(view, zone) or extras.chart)
         )
-        + card("Cause", paragraph(brief.cause, "lead") + evidence)
+        + card("Cause", paragraph(brief.cause) + evidence)
         + card("Request path", items(map(text, brief.request_path), "hops"))
-        + card("What changed", items(map(text, brief.what_changed), "bullets"))
+        + card(
+            "What changed",
+            items(map(text, brief.what_changed[:1]), "bullets")
+            + code("\n".join(brief.diff))
+            + items(map(text, brief.what_changed[1:]), "bullets"),
+        )
         + _opinion(brief.opinion)
         + extras.details,
         "fix": card("Fix", _fix(view, zone)) + card("Next command", code(brief.next_command)),
@@ -171,7 +181,7 @@ def incident_page(
     }
     has_plan = row is not None and row.needs_approval and not row.closed_ms
     return Page(
-        f"{view.reference} {capitalize_first(brief.headline)}",
+        f"{view.reference} {brief.headline}",
         "incident",
         parts,
         warning,
@@ -203,14 +213,15 @@ def _opinion(opinion: ModelOpinion | None) -> str:
 
 
 def _chart(view: IncidentView, zone: tzinfo | None) -> str:
-    if view.trend is None or sum(it >= 0 for it in view.trend.errors_permille) < 2:
+    trend = view.trend and incident_trend(view.trend, view)
+    if trend is None or sum(it >= 0 for it in trend.errors_permille) < 2:
         return ""
     markers = [*view.markers, Marker(view.opened_ms, "opened"), Marker(view.closed_ms, "closed")]
     # The newest interval may have ended before the incident, and would contradict its impact.
-    errors = render_chart(error_series(view.trend), markers, zone, with_latest=False)
-    if max(view.trend.errors_permille, default=0) > 0:
+    errors = render_chart(error_series(trend), markers, zone, with_latest=False)
+    if max(trend.errors_permille, default=0) > 0:
         return errors
-    return render_chart(latency_series(view.trend), markers, zone, with_latest=False) or errors
+    return render_chart(latency_series(trend), markers, zone, with_latest=False) or errors
 
 
 def _fix(view: IncidentView, zone: tzinfo | None) -> str:

@@ -79,5 +79,7 @@ def _line(state: ScreenState, line: MapLine) -> str:
     notes = [detail]
     if status := line_status(state, line):
         html = f"<b>{html}</b> {health_badge(status.health, status.word)}"
-        notes[:0] = status.mute_label, "" if status.health is Health.OK else status.detail
+        notes[:0] = [status.mute_label]
+        if line.kind == "external" and status.health is not Health.OK:
+            notes.insert(1, status.detail)  # Sites and services have their own cards.
     return f"{html} <small>{text('; '.join(filter(None, notes)))}</small>"

@@ -4,6 +4,10 @@ from collections.abc import Iterable
 from datetime import tzinfo
 from html import escape
 
+from engine.stream.changes import with_short_paths
+from engine.stream.incident_status import fleet_notices
+from engine.stream.service_names import names_of
+from engine.stream.service_status import service_traffic
 from engine.stream.state import (
     ChangeRow,
     Health,
@@ -11,12 +15,10 @@ from engine.stream.state import (
     IncidentRow,
     ScreenState,
     ServiceRow,
-    TrendRow,
 )
 from engine.stream.system_map import state_counts
 from engine.summary.formatting import capitalize_first
 from engine.web.chart import (
-    Series,
     error_series,
     latency_series,
     render_sparkline,
@@ -28,6 +30,9 @@ from engine.web.layout import (
     NOT_MEASURED,
     card,
     code,
+    format_latency,
+    format_percent,
+    format_rate,
     format_time,
     health_badge,
     incident_url,
@@ -62,7 +67,7 @@ def overview_page(
         agents = sum(it.health is Health.OK for it in state.agents.values())
         facts.append(f"{agents} of {len(state.agents)} agents healthy")
     facts.append(f"as of {format_time(state.at_ms, zone, '%H:%M %Z')}")
-    charted = (_service(it, state.trends.get(it.name)) for it in services[:MAX_CHARTED_SERVICES])
+    charted = (_service(it, state) for it in services[:MAX_CHARTED_SERVICES])
     others = (
         (service_link(it.name, it.label), health_badge(it.health))
         for it in services[MAX_CHARTED_SERVICES:]
@@ -75,10 +80,11 @@ def overview_page(
     )
     gaps = (paragraph(it.summary) + paragraph(it.remedy, "hint") for it in state.gaps.values())
     omissions = map(paragraph, state.map.omissions if state.map else ())
+    notices = (capitalize_first(it, names_of(state)) for it in fleet_notices(state))
     disabled = " disabled" if warning else ""
     parts = {
         "heading": f"<h1>{title}</h1>{paragraph(' · '.join(facts), 'hint')}"
-        + "".join(paragraph(capitalize_first(it), "banner warn") for it in state.notices),
+        + "".join(paragraph(it, "banner warn") for it in notices),
         "incidents": "".join(incident_card(it, state, zone) for it in incidents),
         "primary": sites_card(state)
         + card(
@@ -106,7 +112,7 @@ def change_list(changes: Iterable[ChangeRow], zone: tzinfo | None) -> str:
         undone = it.reverted_ms and f"undone at {format_time(it.reverted_ms, zone, '%H:%M')}"
         facts = " · ".join(str(fact) for fact in (it.author and f"by {it.author}", undone) if fact)
         body = (
-            f'{text(it.summary)}<p class="meta"><span class="badge {tone}">{text(it.verdict)}</span>'
+            f'{text(with_short_paths(it.summary))}<p class="meta"><span class="badge {tone}">{text(it.verdict)}</span>'
             f"{text(facts)}</p>"
         )
         return timed(it.at_ms, zone, body, "%b %d %H:%M")
@@ -120,31 +126,33 @@ def incident_card(row: IncidentRow, state: ScreenState, zone: tzinfo | None) -> 
     label = "Review the fix" if row.needs_approval else "Open the incident"
     return (
         f'<a class="entry card broken" href="{incident_url(row.key)}">'
-        f"{status_line(view, state.at_ms, zone)}<b>{text(capitalize_first(view.brief.headline))}</b>"
-        f'{paragraph(view.brief.cause)}<p class="go">{label} →</p></a>'
+        f"{status_line(view, state.at_ms, zone)}<b>{text(view.brief.headline)}</b>"
+        f'{paragraph(view.brief.impact)}<p class="go">{label} →</p></a>'
     )
 
 
-def _service(row: ServiceRow, trend: TrendRow | None) -> str:
-    note = row.worked_on or row.note
+def _service(row: ServiceRow, state: ScreenState) -> str:
+    note, trend = row.worked_on or row.note, state.trends.get(row.name)
     name = (
         f'<div class="name">{service_link(row.name, row.label)}{health_badge(row.health)}'
         f"{f'<small>{text(note)}</small>' if note else ''}</div>"
     )
     if trend is None:
         return name
-    cells = (
-        ("probes" if trend.is_probe else "traffic", traffic_series(trend)),
-        ("errors", error_series(trend)),
-        ("latency", latency_series(trend)),
+    series = (traffic_series(trend), error_series(trend), latency_series(trend))
+    return name + "".join(
+        f'<div class="value">{escape(value)} <small>{label}</small>{render_sparkline(it)}</div>'
+        for (label, value), it in zip(traffic_figures(state, row), series, strict=True)
     )
-    return name + "".join(_cell(label, series) for label, series in cells)
 
 
-def _cell(label: str, series: Series) -> str:
-    value = NOT_MEASURED if series.latest is None else series.describe(series.latest)
+def traffic_figures(state: ScreenState, row: ServiceRow) -> tuple[tuple[str, str], ...]:
+    """Return the label and the value of a service's current traffic, errors and latency."""
+    rate, errors, latency_ms = service_traffic(state, row)
     return (
-        f'<div class="value">{escape(value)} <small>{label}</small>{render_sparkline(series)}</div>'
+        ("traffic", NOT_MEASURED if rate is None else format_rate(rate)),
+        ("errors", NOT_MEASURED if errors is None else format_percent(errors)),
+        ("latency", format_latency(latency_ms)),
     )
 
 

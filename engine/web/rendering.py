@@ -139,7 +139,7 @@ def notification_list_page(
     ``known_ms`` is the time of the engine's last status report.
     """
     rows = (
-        f'<a class="entry card broken" href="{escape(link)}"><b>{text(capitalize_first(it.message.title))}</b>'
+        f'<a class="entry card broken" href="{escape(link)}"><b>{text(it.message.title)}</b>'
         f"<small>{text(f'[{it.message.reference}] {it.message.status}')}</small></a>"
         for link, it in sheets
     )

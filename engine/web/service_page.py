@@ -6,6 +6,7 @@ from html import escape
 from typing import NamedTuple
 
 from engine.stream.findings import ShownFinding
+from engine.stream.log_repeats import folded
 from engine.stream.queries import LogEntry, LogPage, ServiceDetails
 from engine.stream.service_names import service_label
 from engine.stream.state import ChangeRow, LinkRow, ScreenState, ServiceRow
@@ -36,7 +37,7 @@ from engine.web.layout import (
     text,
     verbatim,
 )
-from engine.web.overview_page import change_list, incident_card
+from engine.web.overview_page import change_list, incident_card, traffic_figures
 
 MAX_FILTER_CHARACTERS = 100
 _LEVEL_TONES = {"err": "broken", "cri": "broken", "fat": "broken", "war": "warn"}
@@ -63,6 +64,7 @@ def service_page(
     row, details = view.row, view.details
     facts = (
         row.worked_on or row.note,
+        *(f"{label} {it}" for label, it in traffic_figures(state, row) if it != NOT_MEASURED),
         row.release and f"release {row.release}",
         row.mended_by and f"managed by {row.mended_by}",
         row.role,
@@ -114,7 +116,8 @@ def _charts(view: ServiceView, state: ScreenState, zone: tzinfo | None) -> str:
     if trend is not None:
         markers = change_markers(view.changes)
         series = (traffic_series(trend), error_series(trend), latency_series(trend))
-        charts = "".join(render_chart(it, markers, zone) for it in series)
+        # The newest interval lags behind the health and the figures in the heading.
+        charts = "".join(render_chart(it, markers, zone, with_latest=False) for it in series)
     if not charts:
         return paragraph("No requests to this service were measured.", "hint")
     return f'<div class="charts">{charts}</div>'
@@ -145,7 +148,8 @@ def _finding(finding: ShownFinding) -> str:
 
 def _log(view: ServiceView, zone: tzinfo | None) -> str:
     empty = view.log.empty_reason or ("No line matches." if view.log_filter else "No lines yet.")
-    lines = "".join(_log_line(it, zone) for it in view.log.lines) or paragraph(empty, "hint")
+    lines = "".join(_log_line(it, zone) for _, it in folded(view.log.lines))
+    lines = lines or paragraph(empty, "hint")
     return (
         '<form class="filter" role="search" action="service#log">'
         f'<input type="hidden" name="name" value="{escape(view.row.name)}">'

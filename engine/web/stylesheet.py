@@ -27,7 +27,7 @@ main>div{min-width:0}main>div:empty{display:none}
 main>div>*+.card{margin-top:.5rem}
 main.narrow{max-width:34rem;padding:2rem 1rem;gap:.8rem}
 h1{margin:.2rem 0;font-size:1.2rem;line-height:1.25;font-weight:700}
-h1.long{display:-webkit-box;overflow:hidden;font-size:1.05rem;-webkit-box-orient:vertical;-webkit-line-clamp:3}
+h1.long{font-size:1.05rem}
 h2{margin:0 0 .2rem;color:var(--soft);font-size:.75rem;font-weight:650;letter-spacing:.05em;text-transform:uppercase}
 p{margin:0}p+p,p+ul,ul+p,pre+p{margin-top:.3rem}
 small,.hint,time,figcaption,dt,th{color:var(--soft);font-size:.8125rem;font-weight:400}
@@ -119,7 +119,7 @@ header b{display:block}
 main{display:grid;grid-template-columns:minmax(0,3fr) minmax(0,2fr);gap:.9rem;align-items:start;padding:1.25rem 1.25rem 0}
 main>*{grid-column:1/-1}main.narrow{display:flex;align-items:stretch}
 main>div>*+.card{margin-top:.9rem}
-h1,h1.long{display:block;font-size:1.5rem}h2{margin-bottom:.4rem}.card{padding:.85rem 1rem 1rem}.figures{gap:.9rem}
+h1,h1.long{font-size:1.5rem}h2{margin-bottom:.4rem}.card{padding:.85rem 1rem 1rem}.figures{gap:.9rem}
 #primary{grid-column:1}#secondary{grid-column:2}
 main:has(#fix){display:flow-root}main:has(#fix)>*{margin-bottom:.9rem}main:has(#fix) #primary{float:left;width:56%}
 main #fix,main #actions,main #events{margin:0 0 .9rem calc(56% + .9rem)}

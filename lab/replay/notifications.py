@@ -2,12 +2,19 @@
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.checks.model import CheckReport  # noqa: TC001
+from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import LedgerEntry
+from engine.incidents.postmortem.impact import incident_start_ms
+from engine.incidents.postmortem.listing import IncidentListBuilder
+from engine.incidents.state_history import StateHistory
 from engine.incidents.views.degraded_workloads import workload_warnings
+from engine.incidents.views.plan_details import ENGINE_HOST
 from engine.incidents.views.state import Projection
 from engine.incidents.views.warnings import active_warnings
 from engine.notify.channel import Notification
@@ -21,11 +28,24 @@ from engine.server.change_intake import ChangeIntake
 from engine.server.change_views import ChangeViews
 from engine.server.finding_texts import FindingTexts
 from engine.server.notifier_client import situation_of
+from engine.server.screen_data import ScreenData
+from engine.stream.past_incidents import PastIncident
+from engine.stream.state import ScreenState
 from engine.summary.impact import ImpactTracker
 from engine.telemetry.cadence import cadence_of
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 from lab.replay.ledger import VirtualLedger
+
+
+class ReplayedScreens(NamedTuple):
+    """What people would see at one moment of a replay."""
+
+    state: ScreenState
+    listed: dict[str, PastIncident]
+    """The rows of the incident history, by key."""
+    jobs: frozenset[str]
+    """The services that run only at times."""
 
 
 class _VirtualClock:
@@ -64,6 +84,14 @@ class VirtualEngine:
         self._incidents, self._warnings = NotificationGrouper(), WarningGrouper()
         self._sent: dict[str, tuple[object, ...]] = {}
         self.impact = ImpactTracker()
+        self._reports: dict[str, CheckReport] = {}
+        self._history = StateHistory(scratch / "history.sqlite")
+        settings = None if recording.is_demo else EngineSettings()
+        self._screen = ScreenData(
+            *(machine, self._projection, self._window, self._history, self._reports),
+            *(lambda: settings, ENGINE_HOST, 0),
+        )
+        self._listing = IncidentListBuilder(machine)
 
     def on_entry(self, entry: LedgerEntry, events: Sequence[StateEvent], at_ms: int) -> None:
         """Process a ledger entry that the state machine has applied."""
@@ -71,6 +99,7 @@ class VirtualEngine:
             self._window.follow(self._machine.manifest)
         self._changes.follow(events, at_ms)
         self._projection.ordered(entry, events, at_ms)
+        self._listing.ordered(events, at_ms)
 
     def receive(self, received: Input, now_ms: int) -> None:
         """Process one recorded input."""
@@ -80,6 +109,7 @@ class VirtualEngine:
         self._window.add(received)
         self._changes.see(received)
         if isinstance(received, ChecksObservation):
+            self._reports[received.report.node] = received.report
             self._findings.see(received.report)
             self._findings.add(self._window.checks.network.findings)
         if isinstance(received, ChangesObservation):
@@ -116,7 +146,22 @@ class VirtualEngine:
                 bodies.append(body_of(Notification(DeliveryAction.CHANGE, it, it.name), now_ms))
         return bodies
 
+    def screens(self, now_ms: int) -> ReplayedScreens:
+        """Return what UI clients and ``incident list`` would show. Call ``webhooks`` first."""
+        screen = self._screen
+        screen.take_summaries(self.impact)
+        state = screen.with_fleet_rows(self._views.in_state(self._projection.state(now_ms)))
+        listed = {
+            key: replace(
+                it, opened_ms=incident_start_ms(it.opened_ms, self.impact.began.get(key, 0))
+            )
+            for key, it in self._listing.rows.items()
+        }
+        jobs = frozenset(it.name for it in self._machine.manifest.service if it.job)
+        return ReplayedScreens(screen.with_briefs(state, self._views.recent), listed, jobs)
+
     def close(self) -> None:
         """Close the engine's files."""
+        self._history.close()
         self._findings.close()
         self._changes.close()

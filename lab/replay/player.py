@@ -7,7 +7,7 @@ From then on, the planners decide, and only people and the actuator repeat what 
 import random
 import tempfile
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -21,7 +21,7 @@ from engine.recording.inputs import Input
 from engine.summary.model import IncidentSummary
 from lab.replay.agents import VirtualAgent
 from lab.replay.ledger import VirtualLedger
-from lab.replay.notifications import VirtualEngine
+from lab.replay.notifications import ReplayedScreens, VirtualEngine
 from lab.replay.outcome import Outcome, OutcomeTracker
 from lab.replay.responders import RecordedResponses, Responders
 from lab.scorecard.observations import Observations, orchestrator_cause_and_object
@@ -37,16 +37,24 @@ NOTIFY_EVERY_MS = 1_000
 MAX_ENTRIES = 5_000_000
 MAX_PERIOD_MS = 4 * 3_600_000
 
+ScreenObserver = Callable[[ReplayedScreens], None]
+
 
 def recorded_outcome(recording: IncidentRecording) -> Outcome:
     """Return what the agents concluded in the recorded run."""
     return _read_ledger(recording)[0].outcome()
 
 
-def replay(recording: IncidentRecording, jitter_ms: int = 0, seed: int = 0) -> Outcome:
+def replay(
+    recording: IncidentRecording,
+    jitter_ms: int = 0,
+    seed: int = 0,
+    on_screens: ScreenObserver | None = None,
+) -> Outcome:
     """Replay ``recording`` and return what the agents conclude now.
 
     Each kind of input reaches each agent up to ``jitter_ms`` late, by an amount that ``seed`` selects.
+    ``on_screens`` receives what people would see, once for each second.
 
     Raises:
         Malformed: The recording has no inputs or invalid ones, or it is too long.
@@ -65,7 +73,7 @@ def replay(recording: IncidentRecording, jitter_ms: int = 0, seed: int = 0) -> O
     with tempfile.TemporaryDirectory(prefix="replay-") as scratch:
         ledger = VirtualLedger(recording)
         with closing(VirtualEngine(ledger, recording, Path(scratch))) as engine:
-            return _Replay(recording, ledger, engine, jitter_ms, seed).run()
+            return _Replay(recording, ledger, engine, jitter_ms, seed).run(on_screens)
 
 
 def _read_ledger(recording: IncidentRecording) -> tuple[OutcomeTracker, RecordedResponses]:
@@ -125,7 +133,7 @@ class _Replay:
             it for it in self._agents.values() if it.id not in recorded
         ]
 
-    def run(self) -> Outcome:
+    def run(self, on_screens: ScreenObserver | None) -> Outcome:
         start_ms, end_ms = self._recording.start_ms, self._recording.end_ms
         while self._now_ms < start_ms:
             self._apply_history()
@@ -146,6 +154,8 @@ class _Replay:
             if self._now_ms - notified_ms >= NOTIFY_EVERY_MS:
                 notified_ms = self._now_ms
                 self._notify()
+                if on_screens is not None:
+                    on_screens(self._engine.screens(self._now_ms))
             self._now_ms += STEP_MS - self._now_ms % STEP_MS
         self._notify()
         return self._outcome()

@@ -10,7 +10,7 @@ from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
 from engine.recording.file import SUFFIX, read_recording
 from lab.replay.outcome import Outcome
-from lab.replay.player import recorded_outcome, replay
+from lab.replay.player import ScreenObserver, recorded_outcome, replay
 from lab.replay.scoring import ReplayScore, regressions, score_replay, shortfalls
 from lab.scorecard.fleets import CHECKOUT, FaultScene, QuietScene, Scene, fleet_names, load_fleet
 
@@ -90,7 +90,9 @@ def accept(scores: Mapping[Path, ReplayScore]) -> None:
         replace_file(directory / ACCEPTED_FILE, b"{\n" + b",\n".join(lines) + b"\n}\n")
 
 
-def replay_file(path: Path, jitter_runs: int = 0, jitter_ms: int = 0) -> ReplayResult:
+def replay_file(
+    path: Path, jitter_runs: int = 0, jitter_ms: int = 0, on_screens: ScreenObserver | None = None
+) -> ReplayResult:
     """Replay and score one recording, and then ``jitter_runs`` more times with delayed deliveries.
 
     Raises:
@@ -99,7 +101,7 @@ def replay_file(path: Path, jitter_runs: int = 0, jitter_ms: int = 0) -> ReplayR
     recording, scene = read_recording(path), expectation_of(path)
     accepted = read_accepted(path.parent).get(scenario_name(path))
     try:
-        outcome = replay(recording)
+        outcome = replay(recording, on_screens=on_screens)
     except Malformed as error:
         raise Malformed(f"{path}: {error}") from None
     score = score_replay(scene, outcome)

@@ -19,6 +19,7 @@ from lab.replay.suite import (
 )
 from lab.scorecard.fleets import FaultScene
 from lab.scorecard.recording import IncidentRecord
+from tests.replay.screens import ScreenChecker
 
 RECORDINGS = find_recordings([RECORDINGS_DIR])
 MAX_TOTAL_BYTES = 20_000_000
@@ -30,11 +31,14 @@ MACHINE_PATH = re.compile(
 
 
 @pytest.mark.parametrize("path", RECORDINGS, ids=lambda it: f"{it.parent.name}/{scenario_name(it)}")
-def test_a_recorded_scenario_is_no_worse_than_accepted(path):
+def test_a_recorded_scenario_is_no_worse_than_accepted_and_no_screen_contradicts_itself(path):
     assert scenario_name(path) in read_accepted(path.parent), "run `lab replay --accept`"
-    result = replay_file(path)
+    screens = ScreenChecker()
+    result = replay_file(path, on_screens=screens.check)
     assert result.is_fault is not None, "nothing declares the right answer"
     assert result.regressions == ()
+    assert screens.drawn
+    assert screens.contradictions == {}
 
 
 def test_the_recordings_are_small_and_name_no_machine():

@@ -5,6 +5,7 @@ from datetime import tzinfo
 from typing import NamedTuple
 
 from controlroom.console.draw import charts
+from controlroom.console.draw.changes import diff_lines
 from controlroom.console.draw.text import (
     GLYPHS,
     StyledLine,
@@ -13,12 +14,12 @@ from controlroom.console.draw.text import (
     clean,
     clock,
     fit_to_width,
-    format_short_duration,
     wrap_exact,
 )
 from controlroom.shared import command_rules
 from controlroom.shared.incidents import DisplayedIncident, incident_name
 from engine.stream.briefs import FixStep, IncidentBrief
+from engine.stream.incident_status import duration_label, incident_trend
 from engine.stream.state import NO_DATA, Health, IncidentRow, ScreenState, TrendRow
 
 LABEL_WIDTH = 9
@@ -98,13 +99,13 @@ def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
     brief = it.brief
     notes = [f"{clock(note.at_ms, zone)} {note.author}: {note.text}" for note in brief.notes]
     opinion = f"{brief.opinion.label}: {brief.opinion.conclusion}" if brief.opinion else ""
+    diff = diff_lines(brief.diff, width - LABEL_WIDTH) if brief.diff else []
     is_asked = it.row is not None and command_rules.awaits_approval(it.row)
     return [
         *_cause_parts(it, width, zone),
-        *(
-            _part("Changed", text, width, 6 if place else 1)
-            for place, text in enumerate(brief.what_changed)
-        ),
+        *(_part("Changed", text, width, 1) for text in brief.what_changed[:1]),
+        _Part("Changed", [it.spans[0] for it in diff], 3),
+        *(_part("Changed", text, width, 6) for text in brief.what_changed[1:]),
         *_fix_parts(brief.fix, brief.risk, brief.warnings, width),
         *(_part("Proposal", text, width, 2 if at else 0) for at, text in enumerate(brief.proposal)),
         _part("Votes", brief.votes, width, 2, TextRole.DIM),
@@ -142,8 +143,8 @@ def _chart_lines(
     errors, latency = charts.error_series(trend), charts.latency_series(trend)
     series = (errors, latency) if any(it != NO_DATA for it in latency.values) else (errors,)
     # The newest interval may have ended before the incident, and would contradict its impact.
-    minutes = len(trend.errors_permille) * trend.step_ms // 60_000
-    span = f" in {minutes} min" if minutes else ""
+    seconds = len(trend.errors_permille) * trend.step_ms // 1_000
+    span = f" in {seconds} s" if seconds < 120 else f" in {seconds // 60} min"
     both = tuple(it._replace(title=it.title + span, newest="") for it in series)
     each = min(width - LABEL_WIDTH, MAX_CHART_WIDTH) // len(both)
     if height >= 3:
@@ -203,7 +204,7 @@ def brief_lines(
         if (grown := min(wanted, chart_height + room)) > max(1, chart_height):
             room, chart_height = room - grown + chart_height, grown
     chart = (
-        _chart_lines(it.trend, state, width, chart_height, zone)
+        _chart_lines(incident_trend(it.trend, it), state, width, chart_height, zone)
         if it.trend and chart_height
         else []
     )
@@ -214,9 +215,9 @@ def brief_lines(
 def brief_title(it: DisplayedIncident, now_ms: int, zone: tzinfo | None = None) -> str:
     """Return the incident's number, severity, state, duration and responder in one line."""
     if it.closed_ms:
-        lasted = f"{clock(it.opened_ms, zone)}, took {format_short_duration(it.closed_ms - it.opened_ms)}"
+        lasted = f"{clock(it.started_ms, zone)}, took {duration_label(it)}"
     else:
-        lasted = f"open for {format_short_duration(now_ms - it.opened_ms)}"
+        lasted = f"open for {duration_label(it, now_ms)}"
     brief = it.brief
     return " · ".join(
         text

@@ -17,6 +17,7 @@ from controlroom.console.draw.text import (
     header_line,
     table_line,
 )
+from engine.stream.changes import MAX_PATH_CHARS, with_short_paths
 from engine.stream.queries import ChangeDetails
 from engine.stream.state import ChangeRow
 
@@ -50,21 +51,29 @@ def verdict_span(row: ChangeRow) -> TextSpan:
     return TextSpan(f"{glyph} {clean(row.verdict)}", role)
 
 
+def change_summary(row: ChangeRow, width: int) -> str:
+    """Return what changed. If it exceeds ``width``, paths are shortened, because the versions come last."""
+    texts = (with_short_paths(row.summary, it) for it in (len(row.summary), MAX_PATH_CHARS, 30))
+    return clean(next((it for it in texts if len(it) <= width), with_short_paths(row.summary, 0)))
+
+
 def _when(at_ms: int, zone: tzinfo | None) -> str:
     return f"{datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(zone):%b %d %H:%M}"
 
 
 @lru_cache(maxsize=512)
 def _change_line(row: ChangeRow, width: int, zone: tzinfo | None) -> StyledLine:
+    columns = columns_that_fit(_COLUMNS, width, least=44)
+    room = width - sum(it.width + 1 for it in columns if it.width)
     cells = {
         "when": TextSpan(_when(row.at_ms, zone), TextRole.DIM),
         "verdict": verdict_span(row),
         "kind": TextSpan(clean(row.kind)),
-        "change": TextSpan(clean(row.summary)),
+        "change": TextSpan(change_summary(row, room)),
         "author": TextSpan(clean(row.author)),
         "id": TextSpan(clean(row.id[:8]), TextRole.DIM),
     }
-    return table_line(row.id, cells, columns_that_fit(_COLUMNS, width, least=44), width)
+    return table_line(row.id, cells, columns, width)
 
 
 def change_lines(

@@ -23,6 +23,7 @@ SCALE_WIDTH = 7
 MIN_CHART_WIDTH = 30
 DAY_MS = 86_400_000
 TICK_STEPS_MS = (
+    *(seconds * 1_000 for seconds in (10, 30)),
     *(minutes * 60_000 for minutes in (1, 2, 5, 10, 15, 30, 60, 180, 360, 720)),
     *(days * DAY_MS for days in (1, 2, 7, 14, 28, 91)),
 )
@@ -220,7 +221,9 @@ def axis_line(
     cells = [TextSpan("─", TextRole.DIM)] * room
     marked = _marked_columns(series, room, markers)
     steps = [step for step in TICK_STEPS_MS if step >= series.step_ms]
-    step_ms = next((step for step in steps if step * room >= MIN_TICK_GAP * span_ms), span_ms)
+    fitting = (it for it in steps if it * room >= (MIN_TICK_GAP + 3 * (it < 60_000)) * span_ms)
+    step_ms = next(fitting, span_ms)
+    pattern = "%b %d" if step_ms >= DAY_MS else "%H:%M" if step_ms >= 60_000 else "%H:%M:%S"
     start = datetime.fromtimestamp(series.start_ms / 1000, UTC).astimezone(zone)
     offset = start.utcoffset()
     local_ms = series.start_ms + (round(offset.total_seconds() * 1000) if offset else 0)
@@ -230,7 +233,7 @@ def axis_line(
         # The middle of a day has that day's date, whichever time zone the day started in.
         named_ms = at_ms + DAY_MS // 2 if series.step_ms >= DAY_MS else at_ms
         moment = datetime.fromtimestamp(named_ms / 1000, UTC).astimezone(zone)
-        label = "┴" + moment.strftime("%b %d" if step_ms >= DAY_MS else "%H:%M")
+        label = "┴" + moment.strftime(pattern)
         covered = range(column, column + len(label))
         if covered.stop <= room and not any(place in marked for place in covered):
             cells[column : covered.stop] = [TextSpan(letter, TextRole.DIM) for letter in label]

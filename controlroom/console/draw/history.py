@@ -21,6 +21,7 @@ from controlroom.console.draw.text import (
 from controlroom.shared.playback import Playback
 from controlroom.shared.store import LinkStatus, ScreenStore
 from engine.stream.briefs import SEVERITY_NAMES
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentDetails, IncidentHistory
@@ -30,7 +31,7 @@ _COLUMNS = (
     Column("#", 5, 9, right=True),
     Column("sev", 4, 7),
     Column("started", 12, 6),
-    Column("duration", 9, 5, right=True),
+    Column("duration", 11, 5, right=True),
     Column("status", 18, 7),
     Column("title", 0, 8),
     Column("fix", 30, 3),
@@ -54,7 +55,7 @@ def past_lines(
 
 def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     began = datetime.fromtimestamp(row.opened_ms / 1_000, UTC).astimezone(zone)
-    took = format_short_duration(row.closed_ms - row.opened_ms) if row.closed_ms else "open"
+    took = duration_label(row) if row.closed_ms else "open"
     role = TextRole.OK if row.shown_status in _RESOLVED_STATUSES else TextRole.BROKEN
     return {
         "#": TextSpan(clean(row.number)),
@@ -128,6 +129,7 @@ def brief_lines(details: IncidentDetails, width: int) -> list[StyledLine]:
         ("Cause", [brief.cause, *brief.evidence]),
         ("Path", list(brief.request_path)),
         ("Changed", brief.what_changed),
+        ("Diff", brief.diff),
         ("Fix", [step.text for step in brief.fix]),
         ("Note", [f"{note.author}: {note.text}" for note in brief.notes]),
     )

@@ -5,6 +5,7 @@ from datetime import tzinfo
 from functools import lru_cache
 
 from controlroom.console.draw import charts
+from controlroom.console.draw.changes import change_summary
 from controlroom.console.draw.text import (
     ENGINE,
     GLYPHS,
@@ -17,7 +18,6 @@ from controlroom.console.draw.text import (
     clock,
     columns_that_fit,
     fit_to_width,
-    format_short_duration,
     header_line,
     health_span,
     milliseconds,
@@ -27,7 +27,9 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.incidents import brief_of, name_of, open_incidents
 from controlroom.shared.row_accessors import suspect_of
-from engine.stream.mutes import describe_mute
+from engine.stream.incident_status import duration_label
+from engine.stream.mutes import describe_mute, labelled_mute
+from engine.stream.service_status import service_traffic
 from engine.stream.state import NO_DATA, Health, HostRow, ScreenState, ServiceRow, TrendRow
 
 MAX_NAME_WIDTH = 24
@@ -77,7 +79,7 @@ def service_lines(
     has_notes = bool(suspects) or any(it.note or it.worked_on for it in state.services.values())
     columns = _service_columns(state, width, has_notes)
     lines = [
-        _service_line(row, state.trends.get(row.name), row.name in suspects, columns, width)
+        _service_line(row, state, row.name in suspects, columns, width)
         if visible is None or place in visible
         else StyledLine(row.name, ())
         for place, row in enumerate(services_in_order(state))
@@ -96,19 +98,19 @@ def _sparklines(trend: TrendRow, width: int) -> dict[str, TextSpan]:
 
 
 def _service_line(
-    row: ServiceRow, trend: TrendRow | None, is_suspect: bool, columns: Sequence[Column], width: int
+    row: ServiceRow, state: ScreenState, is_suspect: bool, columns: Sequence[Column], width: int
 ) -> StyledLine:
     spark = max((it.width for it in columns if it.title in _TRENDS), default=0)
-    latency_ms, note = row.p95_ms or row.mean_ms, clean(row.worked_on or row.note)
-    rate = f"{row.rate:.0f}" if row.rate >= 100 else f"{row.rate:.1f}"
+    trend, note = state.trends.get(row.name), clean(row.worked_on or row.note)
+    rate, errors, latency_ms = service_traffic(state, row)
     error_role = TextRole.BROKEN if row.health is Health.BROKEN else TextRole.WARN
     cells = {
         "service": TextSpan(clean(row.label)),
         "health": health_span(row.health),
-        "req/s": TextSpan(rate) if row.rate or row.counts_requests else _NOTHING,
-        "errors": TextSpan(percent(row.errors), error_role if row.errors else TextRole.DIM)
-        if row.rate or row.errors
-        else _NOTHING,
+        "req/s": _NOTHING if rate is None else TextSpan(f"{rate:.{0 if rate >= 100 else 1}f}"),
+        "errors": _NOTHING
+        if errors is None
+        else TextSpan(percent(errors), error_role if errors else TextRole.DIM),
         "latency": TextSpan(milliseconds(latency_ms)) if latency_ms else _NOTHING,
         "node": TextSpan(clean(row.place) or ENGINE, TextRole.DIM),
         "status": TextSpan(f"◆ {note or 'likely cause'}", TextRole.BROKEN)
@@ -133,7 +135,7 @@ def incident_lines(state: ScreenState, width: int) -> list[StyledLine]:
             Column("name", max((len(name_of(it)) + 2 for it in rows), default=0), 9),
             Column("headline", 0, 9),
             Column("state", min(22, max((len(brief_of(it).state) for it in rows), default=0)), 5),
-            Column("age", 9, 3, right=True),
+            Column("age", 11, 3, right=True),
         ),
         width,
         least=44,
@@ -145,7 +147,7 @@ def incident_lines(state: ScreenState, width: int) -> list[StyledLine]:
                 "name": TextSpan(f"✖ {clean(name_of(row))}", TextRole.BROKEN),
                 "headline": TextSpan(clean(brief_of(row).headline)),
                 "state": TextSpan(clean(brief_of(row).state), TextRole.WARN),
-                "age": TextSpan(format_short_duration(state.at_ms - row.opened_ms), TextRole.DIM),
+                "age": TextSpan(duration_label(row, state.at_ms), TextRole.DIM),
             },
             columns,
             width,
@@ -218,7 +220,11 @@ def mute_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[Styl
         line
         for row in state.mutes.values()
         for line in _item(
-            row.target, Health.UNKNOWN, row.statement, describe_mute(row, zone), width
+            row.target,
+            Health.UNKNOWN,
+            labelled_mute(row, state).statement,
+            describe_mute(row, zone),
+            width,
         )
     ]
 
@@ -240,9 +246,10 @@ def change_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[St
     for row in sorted(state.changes.values(), key=lambda it: -it.at_ms):
         verdict = "undone" if row.reverted_ms else clean(row.verdict)
         role = {"healthy": TextRole.OK, "unhealthy": TextRole.BROKEN}.get(verdict, TextRole.DIM)
+        room = width - 10 - len(verdict)
         spans = (
             TextSpan(f"{clock(row.at_ms, zone)} ", TextRole.DIM),
-            TextSpan(fit_to_width(clean(row.summary), width - 10 - len(verdict))),
+            TextSpan(fit_to_width(change_summary(row, room), room)),
             TextSpan(f" {verdict}", role),
         )
         lines.append(StyledLine(row.id, spans))

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from datetime import tzinfo
 from functools import lru_cache
+from itertools import pairwise
 
 from controlroom.console.draw.changes import verdict_span
 from controlroom.console.draw.charts import (
@@ -33,7 +34,9 @@ from controlroom.console.draw.text import (
     wrap_exact,
 )
 from controlroom.shared.log_tail import LogTail, TailLine
+from engine.stream.changes import with_short_paths
 from engine.stream.findings import ShownFinding
+from engine.stream.log_repeats import folded
 from engine.stream.queries import Diagnostics, RouteTraffic, ServiceDetails
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
@@ -164,7 +167,7 @@ def detail_lines(
         for it in sorted(state.changes.values(), key=lambda it: -it.at_ms)
         if it.service == name
         for line in paragraph(
-            f"{it.summary} ({verdict_span(it).text})",
+            f"{with_short_paths(it.summary)} ({verdict_span(it).text})",
             width,
             key=f"{CHANGE_KEY}:{it.id}",
             lead=TextSpan(f"{CHANGE_MARK} {clock(it.at_ms, zone)} ", TextRole.WARN),
@@ -226,13 +229,18 @@ def _line_count(count: int) -> str:
 
 
 def log_lines(tail: LogTail, contains: str, width: int, zone: tzinfo | None) -> list[StyledLine]:
-    """Return the log's lines, with a notice wherever lines were skipped."""
+    """Return the log's lines with repeats folded, and a notice wherever lines were skipped."""
     lines = []
-    for line in tail.lines:
-        if line.skipped_before:
-            notice = f"── {_line_count(line.skipped_before)} skipped ──"
+    starts = [place for place, it in enumerate(tail.lines) if it.skipped_before or not place]
+    for start, end in pairwise((*starts, len(tail.lines))):
+        part = tail.lines[start:end]
+        if part[0].skipped_before:
+            notice = f"── {_line_count(part[0].skipped_before)} skipped ──"
             lines.append(StyledLine("", (TextSpan(notice, TextRole.WARN),)))
-        lines.append(_log_line(line, zone))
+        lines += (
+            _log_line(part[place]._replace(entry=entry), zone)
+            for place, entry in folded(it.entry for it in part)
+        )
     nothing = f"no recent line contains “{contains}”" if contains else "no recent log lines"
     return lines or paragraph(tail.empty_reason or nothing, width, TextRole.DIM)
 

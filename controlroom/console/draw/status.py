@@ -18,16 +18,16 @@ from controlroom.console.draw.text import (
     percent,
     wrap_and_elide,
 )
-from controlroom.shared.command_rules import awaits_approval
 from controlroom.shared.incidents import (
     UNCONFIRMED,
     brief_of,
-    incidents_of,
     name_of,
     open_incidents,
 )
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
+from engine.stream.incident_status import fleet_notices
+from engine.stream.service_status import slo_health
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 MAX_BANNERS = 6
@@ -154,8 +154,10 @@ def _impact_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment]:
             return []
         words = f"{GLYPHS[users.health]} users: {clean(users.in_words(zone))}"
         return [_Segment(9 if users.is_bad else 6, TextSpan(words, ROLES[users.health]))]
-    role, glyph = (TextRole.OK, "●") if slo.green else (TextRole.BROKEN, "✖")
-    said = TextSpan(f"{glyph} {clean(slo.subject)} {percent(slo.success)} ok", role)
+    health = slo_health(slo)
+    said = TextSpan(
+        f"{GLYPHS[health]} {clean(slo.subject)} {percent(slo.success)} ok", ROLES[health]
+    )
     return [_Segment(6, said)]
 
 
@@ -204,9 +206,7 @@ def banner_lines(
     said = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
     if state.swarm is not None and state.swarm.frozen:
         said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
-    prompted = {it.approval_notice for it in incidents_of(state).values() if awaits_approval(it)}
-    notices = [it for it in state.notices if it not in prompted]
-    said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in notices]
+    said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in fleet_notices(state)]
     if state.drill is not None and state.drill.running:
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
     asked = _question(store, width)

@@ -92,8 +92,8 @@ def build_postmortem(
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
     before = _possibly_affecting_users(gathered, gathered.before, seen)
     felt = _impact(gathered, incident, colours, seen, before, probes)
-    began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
     account = build_final_summary(gathered, felt, seen)
+    began_ms = account.since_ms
     has_helped = any(it.helped for it in account.deeds)
     times = _times(gathered, incident, felt, began_ms, has_helped=has_helped, is_alone=not before)
     cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)

@@ -21,8 +21,8 @@ from engine.incidents.postmortem.as_text import WIDTH
 from engine.incidents.postmortem.builder import build_postmortem
 from engine.incidents.postmortem.collector import NO_EXTRA_DETAILS, IncidentCollector
 from engine.incidents.postmortem.details import incident_details
-from engine.incidents.postmortem.impact import FailurePeriod, failure_periods
-from engine.incidents.postmortem.index import IncidentIndex
+from engine.incidents.postmortem.impact import FailurePeriod, failure_periods, incident_start_ms
+from engine.incidents.postmortem.index import IncidentIndex, IndexedIncident
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import NOISE, with_finding_text, with_impact_start
 from engine.incidents.postmortem.log_examples import with_log_examples
@@ -149,13 +149,14 @@ class IncidentHistory:
     ) -> PastIncident:
         """Return the incident with its start time moved back to the first failed probe, if that is earlier."""
         found = self._index.incident(row.key)
-        felt = beside.get(row.key, NO_EXTRA_DETAILS).felt
-        since_ms = felt.since_ms if felt is not None and not found.steps else 0
-        if not row.times_observed and row.opened_ms - since_ms > MAX_LEAD_MS:
-            since_ms = 0  # The times of receipt may be those of a later fetch.
+        details = beside.get(row.key, NO_EXTRA_DETAILS)
+        since_ms = _usable_ms(details.felt.since_ms if details.felt is not None else 0, found)
         if not since_ms and (bad := self.probes(row.key).bad) and not self._overlaps(row):
             since_ms = bad[0][0]
-        return replace(row, opened_ms=min(row.opened_ms, since_ms)) if since_ms else row
+        derived_ms = min(row.opened_ms, since_ms or row.opened_ms)
+        return replace(
+            row, opened_ms=incident_start_ms(derived_ms, _usable_ms(details.began_ms, found))
+        )
 
     def _overlaps(self, row: PastIncident) -> bool:
         """Check whether another incident was open when this one opened."""
@@ -226,6 +227,7 @@ class IncidentHistory:
         found = self._index.incident(key)
         is_open = not found.row.closed_ms
         beside = self._beside().get(key, NO_EXTRA_DETAILS)
+        beside = replace(beside, began_ms=_usable_ms(beside.began_ms, found))
         if beside.what_changed is not None:
             is_whole = for_people or self._for_people
             changes = with_current_entries(beside.what_changed, self.ledger, for_people=is_whole)
@@ -339,6 +341,13 @@ class IncidentHistory:
 def stored_queries_of(ledger: Path, cache: Path | None = None) -> StoredQueries:
     """Return the source of answers to UI clients' queries that reads the files next to ``ledger``."""
     return StoredQueries(ledger, lambda: IncidentHistory(ledger, cache, for_people=True))
+
+
+def _usable_ms(at_ms: int, incident: IndexedIncident) -> int:
+    """Return a time that the engine stored for an incident, or 0 if it does not fit the ledger's times."""
+    # The times of receipt may be those of a later fetch.
+    is_refetched = not incident.times_observed and incident.row.opened_ms - at_ms > MAX_LEAD_MS
+    return 0 if incident.steps or is_refetched else at_ms
 
 
 def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -> PastIncident:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from engine.core.types import SloProbeReported
 from engine.incidents.postmortem.model import ImpactGraph
+from engine.incidents.views.timelines import TOLERANCE_MS
 from engine.stream.state import Health, ScreenState
 
 MAX_GRAPH_SERVICES = 4
@@ -122,3 +123,12 @@ def error_graphs(seen: Sequence[ScreenState], suspect: str) -> tuple[ImpactGraph
         )
         for name in chosen
     )
+
+
+def incident_start_ms(derived_ms: int, displayed_ms: int) -> int:
+    """Return the start of a past incident, given the ``derived_ms`` of its stored evidence.
+
+    The start that the engine displayed (``displayed_ms``, or 0) is kept, so that an incident has one
+    duration. It is replaced only if the evidence shows that the engine missed the beginning.
+    """
+    return displayed_ms if 0 < displayed_ms <= derived_ms + TOLERANCE_MS else derived_ms

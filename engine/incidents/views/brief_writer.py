@@ -79,7 +79,8 @@ class BriefWriter:
             known = earlier.get(row.key)
             if known is None or known[0] != inputs:
                 brief = self._brief(incident, summary, row, state, resources, changes)
-                known = (inputs, replace(row, brief=brief))
+                began_ms = summary.since_ms if 0 < summary.since_ms < row.opened_ms else None
+                known = (inputs, replace(row, brief=brief, began_ms=began_ms))
             self._built[row.key] = known
             return known[1]
 

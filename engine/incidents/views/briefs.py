@@ -21,7 +21,8 @@ from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
-from engine.stream.labels import status_label
+from engine.stream.changes import with_short_paths
+from engine.stream.incident_status import state_label
 from engine.stream.state import TimelineEntry
 from engine.summary.change_text import diff_excerpt
 from engine.summary.findings import is_symptom, request_path
@@ -54,21 +55,6 @@ MAX_EVIDENCE_CHARS = 240
 MAX_DETAILS = 3
 MAX_CHANGES = 6
 MAX_NOTES = 10
-_STATES = {
-    IncidentStatus.CLAIMED: "Not confirmed yet",
-    IncidentStatus.OPEN: "Looking for the cause",
-    IncidentStatus.DIAGNOSED: "Looking for a fix",
-    IncidentStatus.PROPOSED: "Evaluating a fix",
-    IncidentStatus.AWAITING_APPROVAL: "Waiting for approval",
-    IncidentStatus.DECIDED: "Applying the fix",
-    IncidentStatus.CERTIFIED: "Applying the fix",
-    IncidentStatus.ACTED: "Checking that the fix worked",
-    IncidentStatus.UNDOING: "Undoing the fix",
-    IncidentStatus.HANDED_OVER: "Escalated: needs a person",
-    IncidentStatus.OBSERVED: "Needs a manual fix",
-    IncidentStatus.TAKEN_OVER: "Taken over by an operator",
-    IncidentStatus.UNAIDED: "Resolved",
-}
 _WITHOUT_CURRENT_FIX = frozenset({IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
 
 
@@ -144,16 +130,23 @@ def incident_brief(
         declared_by=declared.operator if declared is not None else "",
         proposal=_proposal(incident, machine, context),
         notes=tuple(_notes(context.timeline))[-MAX_NOTES:],
+        diff=_diff(summary),
     )
+
+
+def _diff(summary: IncidentSummary) -> tuple[str, ...]:
+    blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
+    return tuple(line for it in blamed[:1] for line in diff_excerpt(it.diff).splitlines())
 
 
 def _change(change: PrecedingChange, summary: IncidentSummary) -> str:
     """Describe a change, beginning with how long before the incident it was made."""
     earlier_ms = summary.since_ms - change.at_ms if change.at_ms else 0
+    text = with_short_paths(describe_change(change))
     if earlier_ms < 1_000:
-        return describe_change(change)
+        return text
     unit_ms = MINUTE_MS if earlier_ms >= MINUTE_MS else 1_000
-    return f"{format_time_span(earlier_ms // unit_ms * unit_ms)} earlier, {describe_change(change)}"
+    return f"{format_time_span(earlier_ms // unit_ms * unit_ms)} earlier, {text}"
 
 
 def _state(
@@ -170,7 +163,7 @@ def _state(
     is_awaited = has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
     if is_awaited and incident.status is IncidentStatus.ACTED:
         return "Waiting for a request that tests the fix"
-    return _STATES.get(incident.status) or capitalize_first(status_label(incident.status))
+    return state_label(incident.status)
 
 
 def _impact(summary: IncidentSummary, context: BriefContext) -> str:
@@ -227,8 +220,6 @@ def _evidence(summary: IncidentSummary, context: BriefContext) -> Iterator[str]:
         yield f"Change {change.short_id}: {' '.join(change.verdict_text.splitlines()[:2])}"
     if line := context.log_line or (best.line if best is not None else ""):
         yield f"Log: “{line}”"
-    for change in (it for it in blamed[:1] if it.diff):
-        yield f"Diff: {' | '.join(map(str.strip, diff_excerpt(change.diff).splitlines()))}"
     if best is not None and best.check:
         yield f"{best.name} {best.check}"
     yield from context.observations

@@ -4,7 +4,6 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.cluster.instances import label_of
-from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import (
     NOT_RUN_YET,
     ON_DEMAND,
@@ -14,9 +13,9 @@ from engine.core.lifecycle import (
     Who,
 )
 from engine.core.types import ServiceName
-from engine.diagnosis.scope import causes_of
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
+from engine.stream.service_status import PROBES_FAIL, WARN_SHARE
 from engine.stream.state import Health, LinkRow, ServiceRow
 from engine.summary.names import shared_name
 from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
@@ -40,7 +39,6 @@ LAST_EXIT_SHOWN_MS = 600_000
 """How long after a restart a row shows why the previous process exited."""
 AGO_STEP_S = 5
 """Ages are rounded down to this, so that rows do not change on every refresh."""
-WARN_SHARE = 0.02
 WARN_MIN_COUNT = 2
 """Minimum number of bad requests for a warning. One late request in six seconds is normal."""
 BROKEN_SHARE = 0.1
@@ -123,21 +121,6 @@ def _logged_traffic(window: SlidingWindow, now_ms: int) -> dict[str, _Traffic]:
     return found
 
 
-def with_incident_health(
-    rows: dict[str, ServiceRow], council: IncidentStateMachine
-) -> dict[str, ServiceRow]:
-    """Set the health of a service's UI row from OK to warning if it has an open, unfixed incident."""
-    found = dict(rows)
-    for incident in council.open_incidents:
-        if incident.status in (IncidentStatus.CLAIMED, IncidentStatus.ACTED):
-            continue
-        for name in causes_of(incident) or {incident.subject}:
-            row = rows.get(name)
-            if row is not None and row.health is Health.OK:
-                found[name] = replace(row, health=Health.WARN, note="open incident")
-    return found
-
-
 def _service_row(
     spec: ServiceSpec, window: SlidingWindow, now_ms: int, unserved: int = 0
 ) -> ServiceRow:
@@ -165,7 +148,7 @@ def _service_row(
         note = _describe_start(spec.name, window, now_ms) or note
     if unserved and health is not Health.BROKEN:
         health = Health.BROKEN if unserved >= ALARM_PERMILLE else Health.WARN
-        note = "user probe fails"
+        note = PROBES_FAIL
     if not work and health in (Health.WARN, Health.BROKEN):
         note = with_failed_check(note, window, spec.name, now_ms)
     if spec.place and _is_node_silent(spec, window, now_ms):
@@ -204,10 +187,8 @@ def _health(
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.cadence.status_ms or not answers:
             return Health.UNKNOWN, "" if window.cadence.status_ms else "no status"
-    elif (
-        is_stopped(window, ServiceName(name)) and (spec := window.manifest.spec(name)) and spec.job
-    ):
-        return Health.OK, "not running now"  # A job that has not run since the boot looks stopped.
+    elif _is_idle_job(name, window):
+        return Health.OK, "not running now"
     elif work := _ongoing_operation(name, window, now_ms):
         return Health.WARN, work
     elif has_quit(window, name):
@@ -247,6 +228,12 @@ def _health(
     )
 
 
+def _is_idle_job(name: str, window: SlidingWindow) -> bool:
+    """Check whether ``name`` is a job between runs. One that has not run since the boot looks stopped."""
+    spec = window.manifest.spec(name)
+    return spec is not None and bool(spec.job) and is_stopped(window, ServiceName(name))
+
+
 def _is_in_grace_period(name: str, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether a service is in its start-up grace period, before its orchestrator reports it as up."""
     view = window.life(name)
@@ -269,7 +256,7 @@ def _has_completed(status: ServiceStatus) -> bool:
 def _ongoing_operation(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Describe an ongoing restart, deployment or manual stop of a service. Return "" if there is none."""
     view = window.life(name)
-    if view is None or not window.knows_status(name, now_ms):
+    if view is None or not window.knows_status(name, now_ms) or _is_idle_job(name, window):
         return ""
     if view.life.state is ProcessLifecycleState.STOPPED:
         by_upgrade = view.life.by is Who.DEPLOYMENT and view.life.hold

@@ -182,6 +182,7 @@ def incident_row(
         held=blocking_reason(incident, council),
         hurts_users=not incident.status.is_closed and affects_users(incident, council, failing),
         undo=undo_steps(undo, council, resources),
+        services=tuple(sorted(causes_of(incident) or {incident.subject})),
     )
 
 

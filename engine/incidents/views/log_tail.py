@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from engine.stream.queries import LogEntry, LogPage, LogQuery
+from engine.telemetry.log_fields import source_of, with_fields
 from engine.telemetry.redaction import redact
 
 MAX_LINES = 300
@@ -29,14 +30,17 @@ class _Line:
     at_ms: int
     level: str
     text: str
+    source: str
+    """The JSON line with the other fields, or empty."""
     entry: LogEntry | None = None
 
     def redacted(self) -> LogEntry:
         if self.entry is None:
-            text = redact(_CONTROL.sub("", self.text))
+            text = _shortened(with_fields(self.text, self.source)) if self.source else self.text
+            text = redact(_CONTROL.sub("", text))
             text = "<secret>" if _KEY_MATERIAL.fullmatch(text) else _LINE_BREAK.sub(" ", text)
             text = text.encode(errors="replace").decode()
-            self.entry, self.text = LogEntry(self.at_ms, self.level, text), ""
+            self.entry, self.text, self.source = LogEntry(self.at_ms, self.level, text), "", ""
         return self.entry
 
 
@@ -55,11 +59,8 @@ class LogTails:
             if len(self._lines) >= MAX_SERVICES:
                 return
             lines = self._lines[service] = deque(maxlen=MAX_LINES)
-        if len(text) > MAX_LINE_CHARS:
-            # Redaction would not recognize a secret that is cut in two, so the last word is dropped.
-            text = text[:MAX_LINE_CHARS].rstrip(_WORD_CHARACTERS) + "…"
         number = lines[-1].number + 1 if lines else self._first_number
-        lines.append(_Line(number, at_ms, level, text))
+        lines.append(_Line(number, at_ms, level, _shortened(text), source_of(text)))
 
     def forget(self, service: str) -> None:
         """Drop the lines of a service that has left the fleet."""
@@ -79,6 +80,13 @@ class LogTails:
 
 
 _WORD_CHARACTERS = "".join(it for it in map(chr, range(33, 127)) if it not in '",;{}')
+
+
+def _shortened(text: str) -> str:
+    if len(text) <= MAX_LINE_CHARS:
+        return text
+    # Redaction would not recognize a secret that is cut in two, so the last word is dropped.
+    return text[:MAX_LINE_CHARS].rstrip(_WORD_CHARACTERS) + "…"
 
 
 def log_page(lines: Iterable[tuple[int, LogEntry]], query: LogQuery, cursor: int) -> LogPage:

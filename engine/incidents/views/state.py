@@ -20,7 +20,7 @@ from engine.incidents.views.coverage import (
     unseen_change_rows,
     with_coverage,
 )
-from engine.incidents.views.fleet import link_rows, service_rows, with_incident_health
+from engine.incidents.views.fleet import link_rows, service_rows
 from engine.incidents.views.incident import incident_row, incident_to_show, other_open_incidents
 from engine.incidents.views.operation_text import describe, signal_in_words
 from engine.incidents.views.probe import ProbeHistory
@@ -44,7 +44,7 @@ from engine.stream.state import (
     WarningRow,
 )
 from engine.stream.wire import LaneEvent
-from engine.summary.names import label
+from engine.summary.names import label, labelled_operation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 
@@ -201,14 +201,17 @@ class Projection:
             with_undo_notice(it, council)
             for it in escalation_alarms(council, self._window, now_ms, self.resources)
         ]
+        alarms = [replace(it, service=label(council, it.service)) for it in alarms]
         approvals = {it.incident: it.in_words for it in alarms if it.kind == "asks"}
+        # The engine removes the quoted log line from a notice once it has an example.
+        stated = {it.incident: replace(it, line="").in_words for it in alarms}
 
         def row_of(it: IncidentLifecycleState) -> IncidentRow:
             row = incident_row(
                 *(it, proposal_to_show(it, council), council, story, self.resources),
                 *(self._window, now_ms, failing, self.findings.get(it.key, ())),
             )
-            return replace(row, approval_notice=approvals.get(it.key))
+            return replace(row, approval_notice=approvals.get(it.key), notice=stated.get(it.key))
 
         return ScreenState(
             at_ms=now_ms,
@@ -216,10 +219,7 @@ class Projection:
             slo=self._probe.row(),
             incident=row_of(incident) if incident is not None else None,
             beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},
-            # The engine probes rarely, so the agents' findings take precedence.
-            services=services
-            if self._window.cadence.health_ms
-            else with_incident_health(services, council),
+            services=services,
             links=links,
             agents=agents,
             timeline=story.timeline(incident.key) if incident is not None else (),
@@ -288,11 +288,7 @@ class Projection:
             notices.append("no data from the SLO probe")
         if burning := self._probe.burning():
             notices.append(burning)
-        notices += [
-            replace(it, service=label(self._council, it.service)).in_words
-            for it in alarms
-            if it.line or it.remedy
-        ]
+        notices += [it.in_words for it in alarms if it.line or it.remedy]
         notices += [
             f"{alarm.why}; an operator must investigate"
             for alarm in fault_limit_alarms(self._council)
@@ -304,7 +300,10 @@ class Projection:
     def _planned_work(self) -> list[str]:
         """Return one UI notice for each active maintenance window."""
         orders = {id(timed): timed for timed in self._council.planned.values()}
-        return [f"{it.operator}: {describe(it.order)}" for it in orders.values()]
+        return [
+            f"{it.operator}: {describe(labelled_operation(self._council, it.order))}"
+            for it in orders.values()
+        ]
 
     def _forecasts(self) -> list[str]:
         warned = {

@@ -4,8 +4,9 @@ from collections.abc import Iterable, Iterator
 from enum import IntEnum
 
 from engine.core.installation import COMMAND
+from engine.stream.incident_status import duration_label, state_label
 from engine.stream.labels import status_label
-from engine.stream.mutes import describe_mute
+from engine.stream.mutes import describe_mute, labelled_mute
 from engine.stream.service_names import line_texts
 from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState
 from engine.stream.system_map import (
@@ -71,7 +72,8 @@ def status_lines(state: ScreenState) -> Iterator[str]:
         yield line.branch + line_text(name, _state_text(state, line), detail)
     sections = {
         "mutes and known problems": [
-            f"{it.statement} ({describe_mute(it)})" for it in state.mutes.values()
+            f"{labelled_mute(it, state).statement} ({describe_mute(it)})"
+            for it in state.mutes.values()
         ],
         "open incidents": [line for it in incidents for line in _incident_lines(state, it)],
         "warnings": [
@@ -175,8 +177,8 @@ def _headline(incident: IncidentRow) -> str:
 
 def _incident_lines(state: ScreenState, incident: IncidentRow) -> Iterator[str]:
     number = incident.key.rpartition("#")[2]
-    stage = incident.brief.state if incident.brief else status_label(incident.status)
+    stage = incident.brief.state if incident.brief else state_label(incident.status)
     muted = ", muted" if _is_muted(state, incident) else ""
-    minutes = max(0, state.at_ms - incident.opened_ms) // 60_000
+    age = duration_label(incident, state.at_ms)
     yield f"#{number} {_headline(incident)}"
-    yield f"   {stage}{muted}, open for {minutes or '<1'} min. Run: {COMMAND} incident show {number}"
+    yield f"   {stage}{muted}, open for {age}. Run: {COMMAND} incident show {number}"

@@ -107,7 +107,7 @@ def closed_incident_summary(
         felt = measured.with_logged_duration(felt, closed_ms, council.genesis.f)
     opened_ms = timelines.opened_ms.get(key, 0) if timelines is not None else 0
     seen = SummaryContext(
-        since_ms=_since_ms(opened_ms, felt, before),
+        since_ms=_since_ms(key, opened_ms, felt, feelings),
         noticed_ms=opened_ms,
         ended_ms=closed_ms,
         felt=felt,
@@ -149,7 +149,7 @@ def recorded_summary(
             blamed, others = [], [*blamed, *others]
         changed = replace(changed, blamed=tuple(blamed), others=tuple(others))
     seen = SummaryContext(
-        since_ms=_since_ms(opened_ms, felt, feelings.told.get(incident.key)),
+        since_ms=_since_ms(incident.key, opened_ms, felt, feelings),
         noticed_ms=opened_ms,
         felt=felt,
         signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
@@ -184,7 +184,7 @@ def open_incident_summary(
     before = feelings.told.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
     seen = SummaryContext(
-        since_ms=_since_ms(noticed_ms, felt, before),
+        since_ms=_since_ms(incident.key, noticed_ms, felt, feelings),
         noticed_ms=noticed_ms,
         felt=felt,
         signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
@@ -223,14 +223,18 @@ def open_incident_summary(
     return account
 
 
-def _since_ms(opened_ms: int, felt: UserImpact, before: IncidentSummary | None) -> int:
+def _since_ms(key: str, opened_ms: int, felt: UserImpact, feelings: ImpactTracker | None) -> int:
     """Return when an incident began: when it was opened, or when users were first affected if earlier.
 
     The start never moves later than in the incident's previous summary, even if another incident
     may now explain that impact.
     """
+    before = feelings.told.get(key) if feelings is not None else None
     told_ms = before.since_ms if before is not None else 0
-    return min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
+    since_ms = min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
+    if feelings is not None:
+        feelings.began[key] = since_ms if since_ms < opened_ms else 0
+    return since_ms
 
 
 def _is_shared(

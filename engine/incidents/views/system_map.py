@@ -12,6 +12,7 @@ from engine.checks.sites.history import KNOWN_PROBLEM_INTERVAL_MS, MAX_GAP_MS
 from engine.checks.store_roles import Role
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.stream.findings import FindingsByIncident
+from engine.stream.service_status import with_service_status
 from engine.stream.state import (
     ExternalRow,
     Health,
@@ -22,7 +23,7 @@ from engine.stream.state import (
     ServiceRow,
     SiteRow,
 )
-from engine.stream.system_map import STATE_WORDS, down_sites_of, outage_note
+from engine.stream.system_map import STATE_WORDS
 from engine.summary.findings import failing_sites
 from engine.telemetry.check_results import REPORT_STALE_MS
 from engine.topology.builder import is_external, known_connections
@@ -67,7 +68,7 @@ class MapView:
         *,
         has_checks: bool = True,
     ) -> ScreenState:
-        """Return ``state`` with the map. A service whose site is down is no longer healthy.
+        """Return ``state`` with the map, and with each service's final status, which depends on the map.
 
         ``has_checks`` is False if no check reports are expected from the engine's machine.
         """
@@ -81,9 +82,15 @@ class MapView:
             stale = tuple(_why_stale(["", *nodes] if has_checks else nodes, known, current))
             if stale != self._map.stale:
                 self._map = replace(self._map, stale=stale)
-        services = _with_roles(_with_outages(state.services, self._sites.values()), reports)
-        return replace(
-            state, map=self._map, sites=self._sites, externals=self._externals, services=services
+        services = _with_roles(state.services, reports)
+        return with_service_status(
+            replace(
+                state,
+                map=self._map,
+                sites=self._sites,
+                externals=self._externals,
+                services=services,
+            )
         )
 
     def _current(self, reports: Mapping[str, CheckReport], now_ms: int) -> dict[str, CheckReport]:
@@ -244,17 +251,5 @@ def _with_roles(
         for node, report in reports.items()
         for it in report.roles
         if (row := services.get(it.service)) and row.place == node and it.role in tuple(Role)
-    }
-    return services | marked if marked else services
-
-
-def _with_outages(
-    services: dict[str, ServiceRow], sites: Iterable[SiteRow]
-) -> dict[str, ServiceRow]:
-    down = [it for it in sites if it.failing_services]
-    marked = {
-        name: replace(row, health=Health.WARN, note=outage_note(down_sites_of(down, name)))
-        for name in {name for it in down for name in it.failing_services}
-        if (row := services.get(name)) is not None and row.health is Health.OK
     }
     return services | marked if marked else services

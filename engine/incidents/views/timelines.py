@@ -194,7 +194,10 @@ class IncidentTimelines:
             time, old = agreed_timestamp(self._reports[number], genesis), self._applied.get(number)
             if time is None or old is None:
                 continue
-            if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS:
+            # An incident's duration must equal that in the history, which has the agents' times.
+            incidents = self._council.incidents.values()
+            is_limit = any(number in (it.opened_at, it.closed_at) for it in incidents)
+            if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS and not is_limit:
                 time = time._replace(at_ms=old.at_ms)
             self._applied[number] = time
             if time.at_ms != old.at_ms:

@@ -38,7 +38,7 @@ orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gatewa
 14:13:34  recovered     detection-1: attempt 1: the telemetry is back to normal
 14:13:34  recovered     diagnosis-1: attempt 1: the telemetry is back to normal
 14:13:34  recovered     prediction-1: attempt 1: the telemetry is back to normal
-14:13:34  closed        shop/checkout#1: resolved, 11.8 s after it was opened
+14:13:34  closed        shop/checkout#1: resolved, took 12 s
 """
 
 

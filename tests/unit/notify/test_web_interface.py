@@ -191,7 +191,7 @@ async def test_the_pages_show_the_engines_values(tmp_path: Path) -> None:
                 "event 8",
             ),
         ),
-        "incident?id=0": ("Resolved", "lasted 95 s", "Redis was full"),
+        "incident?id=0": ("Resolved", "lasted 1 min 35 s", "Redis was full"),
         "incident?id=9": ("The ledger has no such incident",),
         "service?name=api&filter=/59": ("change", "POST /pay", "postgresql", "api-2", "/cart/59"),
         "service?name=nobody": ("Unknown service",),

@@ -94,7 +94,7 @@ def test_an_old_recording_answers_as_of_the_replayed_time(tmp_path, monkeypatch)
     states, answer = [it.state for it in recording.frames], recording.answers.answer
     during = next(it for it in states if it.incident and it.incident.status == "acted")
 
-    assert during.incident.brief.headline == "Payments crashed (suspected)"
+    assert during.incident.brief.headline == "payments crashed (suspected)"
     assert during.incident.brief.impact_service in during.trends
     assert answer(HistoryQuery(), states[0]).incidents == ()
     assert answer(HistoryQuery(), during).mttr_ms is None

@@ -20,6 +20,7 @@ from engine.core.types import (
 )
 from engine.incidents.views import Projection
 from engine.remediation.resources.bindings import CommandBinding, Supervisord
+from engine.stream.service_status import with_service_status
 from engine.stream.state import Health
 from engine.telemetry.samples import (
     AlertObservation,
@@ -283,8 +284,8 @@ def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
 
     harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key("payments"), (ANOMALY,)))
 
-    row = projection.state(NOW_MS + 1).services["payments"]
-    assert (row.health, row.note) == (Health.WARN, "open incident")
+    row = with_service_status(projection.state(NOW_MS + 1)).services["payments"]
+    assert (row.health, row.note) == (Health.WARN, "part of incident #1")
 
 
 def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() -> None:

@@ -1,0 +1,89 @@
+"""A service's health and current traffic, as every screen and command shows them. No I/O."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.stream.state import Health, IncidentRow, ScreenState, ServiceRow, SiteRow, SloRow
+
+WARN_SHARE = 0.02
+"""The share of failed requests from which a service is no longer healthy."""
+REQUESTS_FAIL, PROBES_FAIL = "requests fail", "user probe fails"
+
+
+class ServiceTraffic(NamedTuple):
+    """A service's requests in the last few seconds. A figure that is not measured is None."""
+
+    rate: float | None
+    """Requests per second."""
+    errors: float | None
+    """The fraction of requests, or else of probes, that fail."""
+    latency_ms: float | None
+
+
+def service_traffic(state: ScreenState, row: ServiceRow) -> ServiceTraffic:
+    """Return the figures that are shown beside a service's health."""
+    # A proxy that is down logs nothing, so only the probes show its failures.
+    errors = row.errors or _failing_probes(state).get(row.name, 0.0)
+    return ServiceTraffic(
+        row.rate if row.rate or row.counts_requests else None,
+        errors if row.rate or errors else None,
+        row.p95_ms or row.mean_ms or None,
+    )
+
+
+def with_service_status(state: ScreenState) -> ScreenState:
+    """Return ``state`` in which no service is healthy while another part of the state contradicts that.
+
+    A service's own checks can pass although it causes an open incident, its site is down or its
+    requests fail. It is then degraded, with that reason as its note.
+    """
+    marked: dict[str, ServiceRow] = {}
+    for name, reason in _problems(state):
+        row = state.services.get(name)
+        if row is not None and row.health is Health.OK and name not in marked:
+            marked[name] = replace(row, health=Health.WARN, note=reason)
+    return replace(state, services=state.services | marked) if marked else state
+
+
+def _problems(state: ScreenState) -> Iterator[tuple[str, str]]:
+    """Yield services with the reason why they are not healthy, the most specific reasons first."""
+    incidents = [
+        it
+        for it in (state.incident, *state.beside.values())
+        if it is not None and not it.closed_ms and it.status != "claimed"
+    ]
+    yield from ((it.suspect, incident_note(it, it.suspect)) for it in incidents if it.suspect)
+    down = [it for it in state.sites.values() if it.failing_services]
+    for name in {name for it in down for name in it.failing_services}:
+        yield name, outage_note([it for it in down if name in it.failing_services])
+    yield from ((name, incident_note(it, name)) for it in incidents for name in it.services or ())
+    yield from (
+        (it.name, REQUESTS_FAIL) for it in state.services.values() if it.errors >= WARN_SHARE
+    )
+    yield from ((name, PROBES_FAIL) for name in _failing_probes(state))
+
+
+def _failing_probes(state: ScreenState) -> dict[str, float]:
+    return {it.callee: it.errors for it in state.links.values() if it.health is Health.BROKEN}
+
+
+def incident_note(incident: IncidentRow, service: str) -> str:
+    """Return the note of an otherwise healthy service that is part of an open incident."""
+    name = f"incident #{incident.key.rpartition('#')[2]}"
+    if service != incident.suspect:
+        return f"part of {name}"
+    return f"{'cause' if incident.cause_status == 'confirmed' else 'suspect'} of {name}"
+
+
+def outage_note(sites: list[SiteRow]) -> str:
+    """Return the note of an otherwise healthy service whose ``sites`` are down."""
+    return f"site {sites[0].name} is down" if len(sites) == 1 else f"{len(sites)} sites are down"
+
+
+def slo_health(slo: SloRow) -> Health:
+    """Return the health to show beside the SLO's success rate, which lags behind a recovery."""
+    if not slo.green:
+        return Health.BROKEN
+    return Health.WARN if 1 - slo.success > WARN_SHARE else Health.OK

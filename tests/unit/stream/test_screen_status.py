@@ -1,0 +1,154 @@
+"""The statuses and texts that all screens derive with the same functions."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.incidents.postmortem.impact import incident_start_ms
+from engine.incidents.views.log_tail import LogTails
+from engine.stream.briefs import IncidentBrief
+from engine.stream.changes import with_short_paths
+from engine.stream.incident_status import duration_label, fleet_notices, incident_trend
+from engine.stream.log_repeats import folded
+from engine.stream.mutes import labelled_mute
+from engine.stream.past_incidents import PastIncident
+from engine.stream.queries import LogEntry, LogQuery
+from engine.stream.service_status import service_traffic, slo_health, with_service_status
+from engine.stream.state import (
+    NO_DATA,
+    Health,
+    IncidentRow,
+    LinkRow,
+    MuteRow,
+    ScreenState,
+    ServiceRow,
+    SiteRow,
+    SloRow,
+    TrendRow,
+)
+from engine.stream.system_map import status_of
+from engine.summary.formatting import capitalize_first
+from engine.telemetry.adapters.log_lines import LogFormat, read
+from engine.telemetry.logs import TemplateCounter
+
+T = 1_800_000_000_000
+DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)
+INCIDENT = IncidentRow(
+    *("db#3", "db is locked", "acted", 1, 1, T, 0, (), "", "", "", (), 0, False, 0, 0, 0, ""),
+    suspect="db",
+    cause_status="confirmed",
+)
+CALM = ScreenState(at_ms=T, services={"db": DB})
+PROBE = LinkRow("users", "db", 0, 1.0, 0, health=Health.BROKEN)
+
+
+@pytest.mark.parametrize(
+    ("changes", "note"),
+    [
+        ({"incident": INCIDENT}, "cause of incident #3"),
+        ({"beside": {"x": replace(INCIDENT, cause_status="suspected")}}, "suspect of incident #3"),
+        ({"services": {"db": replace(DB, rate=0.1, errors=1.0)}}, "requests fail"),
+        ({"links": {"users>db": PROBE}}, "user probe fails"),
+        ({"incident": replace(INCIDENT, closed_ms=T)}, ""),
+        ({"incident": replace(INCIDENT, status="claimed")}, ""),
+        ({"services": {"db": replace(DB, rate=900, errors=0.001)}}, ""),
+    ],
+)
+def test_a_service_is_degraded_while_the_state_contradicts_its_checks(changes, note):
+    row = with_service_status(replace(CALM, **changes)).services["db"]
+    assert (row.health, row.note) == (Health.WARN if note else Health.OK, note)
+
+
+def test_a_service_that_is_degraded_by_something_muted_counts_as_muted():
+    mute = MuteRow("site:a.test", "site", "a.test", "", "operator", incidents=(INCIDENT.key,))
+    site = SiteRow("a.test", Health.BROKEN, proxy="db", failing_services=("app",))
+    erring = replace(CALM, services={"db": replace(DB, rate=1, errors=0.5)}, sites={"a.test": site})
+    for state in map(with_service_status, (replace(CALM, incident=INCIDENT), erring)):
+        assert status_of(state, "service", "db").mute is None
+        assert status_of(replace(state, mutes={mute.target: mute}), "service", "db").mute is mute
+
+
+def test_unmeasured_traffic_is_not_zero():
+    assert service_traffic(CALM, DB) == (None, None, None)
+    assert service_traffic(replace(CALM, links={"users>db": PROBE}), DB).errors == 1
+
+
+def test_the_slo_is_not_green_beside_a_low_success_rate():
+    assert slo_health(SloRow("checkout", True, 0, 0.66, ())) is Health.WARN
+
+
+def test_a_duration_counts_from_the_first_failed_request_in_every_view():
+    row = replace(INCIDENT, began_ms=T - 6_000, closed_ms=T + 28_000)
+    # The ledger's evidence is a little off, or shows that the engine missed the start.
+    listed = PastIncident("db#3", "", "", incident_start_ms(T - 6_900, T - 6_000), row.closed_ms)
+    assert duration_label(row) == duration_label(listed) == "34 s"
+    assert incident_start_ms(T - 60_000, T - 6_000) == T - 60_000
+    assert duration_label(replace(row, closed_ms=0), T + 200_000) == "3 min"
+
+
+@pytest.mark.parametrize(("age_s", "intervals"), [(20, 5), (240, 36), (3_600, 90)])
+def test_a_chart_is_fitted_to_its_incident(age_s, intervals):
+    values = (NO_DATA,) * 10 + (0,) * 80
+    trend = TrendRow("db", T + 1_000 * age_s, 10_000, values, values, values, False)
+    fitted = incident_trend(trend, INCIDENT)
+    assert (len(fitted.errors_permille), fitted.end_ms) == (intervals, trend.end_ms)
+
+
+def test_the_chart_of_a_closed_incident_ends_soon_after_it():
+    trend = TrendRow("db", T + 500_000, 10_000, *((0,) * 90,) * 3, False)
+    fitted = incident_trend(trend, replace(INCIDENT, closed_ms=T + 20_000))
+    assert (len(fitted.latency_ms), fitted.end_ms) == (8, T + 50_000)
+
+
+def test_a_notice_does_not_repeat_an_incident():
+    row = replace(INCIDENT, brief=IncidentBrief("db is locked"), notice="db: no fix; run x")
+    state = replace(CALM, incident=row, notices=("db: no fix; run x (“line”)", "quorum lost"))
+    assert fleet_notices(state) == ["quorum lost"]
+
+
+def test_long_paths_lose_their_first_directories():
+    text = "cart: /tmp/incident-commander-8dc9vnne/fleet/services/cart/current changed to 1.1.0"
+    assert with_short_paths(text) == "cart: …/fleet/services/cart/current changed to 1.1.0"
+    assert with_short_paths(text, 0) == "cart: …/cart/current changed to 1.1.0"
+    kept = "/etc/nginx/sites-available/shop and https://a.test/one/two/three"
+    assert with_short_paths(kept) == kept
+
+
+def test_names_keep_their_case():
+    assert capitalize_first("postgresql-15-main: down") == "postgresql-15-main: down"
+    assert capitalize_first("shop on app1 hangs", ["shop on app1"]) == "shop on app1 hangs"
+    assert capitalize_first("requests fail", ["shop"]) == "Requests fail"
+
+
+def test_a_mute_has_the_label_of_its_instance():
+    state = ScreenState(services={"shop-app2": replace(DB, service="shop", place="app2")})
+    mute = MuteRow("service:shop-app2", "service", "shop-app2", "", "operator")
+    assert labelled_mute(mute, state).statement == "service shop on app2"
+
+
+def test_a_log_shows_the_fields_of_json_lines_without_secrets():
+    line = (
+        b'{"ts":1,"level":"warning","msg":"call failed","callee":"payments","reason":"timed out",'
+        b'"try":2,"headers":{"Authorization":"Token example"},"by":"ana@example.com"}'
+    )
+    logs = LogTails()
+    counter = TemplateCounter(on_line=lambda _, level, __, text, ___: logs.add("a", level, text, T))
+    counter.count(line)
+    record = read(line, LogFormat.JSON, "a", 0)
+    counter.add(record.severity, record.body)
+    logs.add("a", "warning", line.decode(), T)  # journald passes the whole line on.
+    assert [it.text for _, it in folded(logs.page(LogQuery("a")).lines)] == [
+        (
+            '(3 times) call failed callee=payments reason="timed out" try=2 '
+            "headers.authorization=<secret> by=<mail>"
+        )
+    ]
+    assert counter.take() == {("warning", "call failed"): 2}
+
+
+def test_only_adjacent_equal_lines_are_folded():
+    lines = [LogEntry(at_ms, "info", text) for at_ms, text in enumerate("aaba")]
+    assert [(place, it.at_ms, it.text) for place, it in folded(lines)] == [
+        (0, 1, "(2 times) a"),
+        (2, 2, "b"),
+        (3, 3, "a"),
+    ]
