@@ -4,7 +4,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from engine.core.durations import format_time_span
+from engine.core.durations import format_time_span as format_time_span
 from engine.stream.labels import status_label
 from engine.stream.state import NO_DATA, ScreenState, TrendRow
 

@@ -78,7 +78,8 @@ def _line(state: ScreenState, line: MapLine) -> str:
     html = service_link(line.name, name) if line.kind == "service" else text(name)
     notes = [detail]
     if status := line_status(state, line):
-        html = f"<b>{html}</b> {health_badge(status.health, status.word)}"
+        word = "" if status.is_service else status.word  # As in the list of services.
+        html = f"<b>{html}</b> {health_badge(status.health, word)}"
         notes[:0] = [status.mute_label]
         if line.kind == "external" and status.health is not Health.OK:
             notes.insert(1, status.detail)  # Sites and services have their own cards.

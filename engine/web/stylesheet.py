@@ -100,6 +100,7 @@ background:var(--card);color:var(--ink);font:inherit;font-size:1rem}
 textarea{display:block;min-height:5rem;margin:.3rem 0}
 #actions{position:sticky;bottom:0;z-index:2;order:1;max-height:60vh;margin:0 -.65rem;padding:.55rem .75rem;overflow-y:auto;
 border-top:1px solid var(--line);background:var(--card);box-shadow:0 -4px 14px #0002}
+#actions .caution{font-size:.8125rem}
 #new-plan{display:none;width:100%;margin-bottom:.4rem}.plan-changed #new-plan{display:block}
 .plan-changed #fix{opacity:.5}
 #result:not(:empty){position:fixed;top:.5rem;right:.65rem;left:.65rem;z-index:4;max-width:34rem;margin:auto;padding:.7rem .9rem;

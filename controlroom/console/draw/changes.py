@@ -1,5 +1,6 @@
 """Text rendering of the Changes view: the change log, and one change's verdict and diff."""
 
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
 from functools import lru_cache
@@ -14,6 +15,7 @@ from controlroom.console.draw.text import (
     TextSpan,
     clean,
     columns_that_fit,
+    fit_to_width,
     header_line,
     table_line,
 )
@@ -34,6 +36,7 @@ _VERDICTS = {
     "unhealthy": ("✖", TextRole.BROKEN),
     "pending": ("…", TextRole.ACCENT),
 }
+_VERSIONS = re.compile(r" from( \S+ to \S+)$")
 _NO_UNDO = TextSpan("No undo: ", TextRole.DIM)
 _DIFF_ROLES = (
     (("+++", "---", "diff "), TextRole.STRONG),
@@ -52,9 +55,14 @@ def verdict_span(row: ChangeRow) -> TextSpan:
 
 
 def change_summary(row: ChangeRow, width: int) -> str:
-    """Return what changed. If it exceeds ``width``, paths are shortened, because the versions come last."""
-    texts = (with_short_paths(row.summary, it) for it in (len(row.summary), MAX_PATH_CHARS, 30))
-    return clean(next((it for it in texts if len(it) <= width), with_short_paths(row.summary, 0)))
+    """Return what changed. If that exceeds ``width``, cut paths and words before any versions."""
+    for max_chars in (len(row.summary), MAX_PATH_CHARS, 0):
+        if len(text := clean(with_short_paths(row.summary, max_chars))) <= width:
+            return text
+    versions = _VERSIONS.search(text)
+    if versions is None or len(versions[1]) > width * 2 // 3:
+        return text
+    return fit_to_width(text[: versions.start(1)], width - len(versions[1])) + versions[1]
 
 
 def _when(at_ms: int, zone: tzinfo | None) -> str:

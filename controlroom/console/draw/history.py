@@ -14,14 +14,13 @@ from controlroom.console.draw.text import (
     clean,
     clock,
     columns_that_fit,
-    format_short_duration,
     header_line,
     table_line,
 )
 from controlroom.shared.playback import Playback
 from controlroom.shared.store import LinkStatus, ScreenStore
 from engine.stream.briefs import SEVERITY_NAMES
-from engine.stream.incident_status import duration_label
+from engine.stream.incident_status import duration_label, format_time_span
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentDetails, IncidentHistory
@@ -73,7 +72,7 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
 def reliability_text(history: IncidentHistory) -> str:
     """Return the number of incidents, the MTTR and the availability of the whole period."""
     count = sum(day.incidents for day in history.days)
-    mttr = "–" if history.mttr_ms is None else format_short_duration(history.mttr_ms)
+    mttr = "–" if history.mttr_ms is None else format_time_span(history.mttr_ms)
     # Rounded down, so that a period with an outage never reads 100%.
     share = history.availability
     available = "not measured" if share is None else f"{int(share * 1e5 + 1e-6) / 1e3:g}%"

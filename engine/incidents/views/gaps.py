@@ -150,6 +150,7 @@ def _unseen_changes(window: SlidingWindow) -> Iterator[GapRow]:
 
 def _unparsed_logs(state: ScreenState) -> Iterator[GapRow]:
     for it in state.sources.values():
-        if it.unread and it.setting:
+        # Lines without a level are still read, so only ``doctor`` mentions them.
+        if it.unread and it.setting and it.left_out:
             summary = f"{source_label(it.name)}: {it.unread}"
             yield GapRow(f"unread {it.name}", "", summary, f"Add to the settings: {it.setting}")

@@ -3,6 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from controlroom.console.draw.brief import brief_lines
+from controlroom.console.draw.changes import change_summary
+from controlroom.shared.incidents import DisplayedIncident
 from engine.incidents.postmortem.impact import incident_start_ms
 from engine.incidents.views.log_tail import LogTails
 from engine.stream.briefs import IncidentBrief
@@ -15,6 +18,7 @@ from engine.stream.queries import LogEntry, LogQuery
 from engine.stream.service_status import service_traffic, slo_health, with_service_status
 from engine.stream.state import (
     NO_DATA,
+    ChangeRow,
     Health,
     IncidentRow,
     LinkRow,
@@ -29,6 +33,7 @@ from engine.stream.system_map import status_of
 from engine.summary.formatting import capitalize_first
 from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.logs import TemplateCounter
+from engine.web.incident_page import PageExtras, incident_page, view_of_row
 
 T = 1_800_000_000_000
 DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)
@@ -111,6 +116,24 @@ def test_long_paths_lose_their_first_directories():
     assert with_short_paths(text, 0) == "cart: …/cart/current changed to 1.1.0"
     kept = "/etc/nginx/sites-available/shop and https://a.test/one/two/three"
     assert with_short_paths(kept) == kept
+
+
+@pytest.mark.parametrize("width", [30, 40, 60, 120])
+def test_a_row_of_the_console_keeps_the_versions(width):
+    summary = "cart: /tmp/demo-8dc9vnne/fleet/services/cart/current changed from 1.0.0 to 1.1.0"
+    text = change_summary(ChangeRow("a", "cart", "release", T, summary, "", "pending", 0), width)
+    assert len(text) <= width
+    assert text.startswith("cart: ")
+    assert text.endswith(" 1.0.0 to 1.1.0")
+
+
+def test_a_diff_keeps_its_lines_in_the_console_and_on_the_web():
+    diff = ("-pool = 20", "+pool = <2>")
+    row = replace(INCIDENT, brief=IncidentBrief("db fails", what_changed=("db.conf",), diff=diff))
+    lines = brief_lines(DisplayedIncident.of(row, CALM), CALM, 80, 20)
+    assert set(diff) <= {it.text.strip() for it in lines}
+    page = incident_page(view_of_row(row, CALM, ()), PageExtras(), T, None)
+    assert "<pre>-pool = 20\n+pool = &lt;2&gt;</pre>" in page.parts["primary"]
 
 
 def test_names_keep_their_case():
