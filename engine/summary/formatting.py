@@ -10,8 +10,8 @@ from engine.checks import wording
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
-from engine.core.durations import format_time_span as format_time_span
 from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
+from engine.stream.incident_status import format_time_span as format_time_span
 from engine.summary.actions import actor_name
 from engine.summary.builder import is_about_database
 from engine.summary.change_text import KIND_NAMES

@@ -320,7 +320,7 @@ async def test_a_fleet_without_drills_is_told_how_to_get_them(stage, queries) ->
 @pytest.mark.parametrize("size", SIZES)
 async def test_the_history_has_figures_for_each_period_and_a_search(stage, queries, size) -> None:
     async with opened(stage, queries, HISTORY, size=size) as desk:
-        await desk.sees("2 incidents, MTTR 2:50 min, availability 99.986%", "SEV1", "Cause of 2")
+        await desk.sees("2 incidents, MTTR 2 min 50 s, availability 99.986%", "SEV1", "Cause of 2")
 
         await desk.press("slash", *"sev3", "enter")
         await desk.sees("1 of 2 incidents", "Cause of 1")
