@@ -74,12 +74,12 @@ async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) 
     async with history(tmp_path, ledger, incident_states.calm()) as (app, pilot):
         await press(pilot, "slash", *"crash", "enter", "enter")
         await until(lambda: isinstance(app.screen, PastScreen))
-        await until(lambda: "· Unconfirmed ·" in whole_screen(app))
+        await until(lambda: "· Not confirmed yet ·" in whole_screen(app))
 
         await press(pilot, "greater_than_sign")
         await until(lambda: "· Resolved ·" in whole_screen(app))
         await press(pilot, "left_curly_bracket")
-        await until(lambda: "· Fix applied ·" in whole_screen(app))
+        await until(lambda: "· Checking that the fix worked ·" in whole_screen(app))
         assert not app.check_action("approve", ())
         assert app.check_action("freeze", ())
 

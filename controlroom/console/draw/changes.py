@@ -56,11 +56,11 @@ def verdict_span(row: ChangeRow) -> TextSpan:
 
 def change_summary(row: ChangeRow, width: int) -> str:
     """Return what changed. If that exceeds ``width``, cut paths and words before any versions."""
-    for max_chars in (len(row.summary), MAX_PATH_CHARS, 0):
-        if len(text := clean(with_short_paths(row.summary, max_chars))) <= width:
-            return text
+    text = clean(row.summary)
+    for max_chars in (MAX_PATH_CHARS, 0):
+        text = text if len(text) <= width else with_short_paths(clean(row.summary), max_chars)
     versions = _VERSIONS.search(text)
-    if versions is None or len(versions[1]) > width * 2 // 3:
+    if len(text) <= width or versions is None or len(versions[1]) > width * 2 // 3:
         return text
     return fit_to_width(text[: versions.start(1)], width - len(versions[1])) + versions[1]
 
