@@ -98,7 +98,7 @@ async def opened(
 async def test_the_least_healthy_service_is_shown_first(stage, queries, size) -> None:
     broken = {name: row for name, row in shop().services.items() if name in ("cart", "payments")}
     async with opened(stage, queries, SERVICE, replace(shop(), services=broken), size) as desk:
-        await desk.sees("38%", "─◆", "All 2 connections", "POST /charge", "timeout while waiting")
+        await desk.sees("100%", "─◆", "All 2 connections", "POST /charge", "timeout while waiting")
 
 
 @asynccontextmanager

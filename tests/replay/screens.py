@@ -6,7 +6,7 @@ from datetime import UTC
 from html import unescape
 from urllib.parse import quote
 
-from controlroom.console.draw import brief, history, overview
+from controlroom.console.draw import brief, history, overview, service
 from controlroom.shared.incidents import DisplayedIncident, incidents_of, with_incident
 from controlroom.window.cards import card_text, incident_card
 from engine.incidents.views.status_report import status_lines
@@ -75,6 +75,8 @@ def _about_services(state: ScreenState, jobs: frozenset[str]) -> Iterator[tuple[
         if is_healthy and name in causes:
             yield "the cause of an open incident is healthy", lines[0]
         shares = [float(it) for line in lines for it in re.findall(r"([\d.]+)%", line)]
+        charts = " ".join(it.text for it in service.trend_lines(state, name, WIDTH, 5, UTC))
+        shares += [float(it) for it in re.findall(r"last ([\d.]+)%", charts)]
         if is_healthy and max(shares, default=0) > 2:
             yield "healthy beside failing requests", " | ".join(lines)
         if name in jobs - causes and re.search("stopped|▲ .* not running", " ".join(lines)):

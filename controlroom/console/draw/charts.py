@@ -23,10 +23,10 @@ SCALE_WIDTH = 7
 MIN_CHART_WIDTH = 30
 DAY_MS = 86_400_000
 TICK_STEPS_MS = (
-    *(seconds * 1_000 for seconds in (10, 30)),
     *(minutes * 60_000 for minutes in (1, 2, 5, 10, 15, 30, 60, 180, 360, 720)),
     *(days * DAY_MS for days in (1, 2, 7, 14, 28, 91)),
 )
+SHORT_CHART_MS = 180_000
 MIN_TICK_GAP = 9
 """The minimum distance in cells between two labels of the time axis."""
 
@@ -49,6 +49,8 @@ class Series(NamedTuple):
     """The value that ``label`` displays as 1. The top of the scale is a round multiple of it."""
     newest: str = "last"
     """The word for the newest interval. If it is empty, the title omits that value."""
+    current: float | None = None
+    """A more recent value, which the title shows instead of the newest interval's."""
 
     @property
     def start_ms(self) -> int:
@@ -174,6 +176,8 @@ def _marked_columns(series: Series, width: int, markers: Iterable[Marker]) -> di
 
 def _newest_and_highest(series: Series) -> list[str]:
     values = (series.values[-1], max(series.values)) if series.values else (NO_DATA, NO_DATA)
+    if series.current is not None:
+        values = (series.current, max(series.current, values[1]))
     return ["–" if value == NO_DATA else series.label(value) for value in values]
 
 
@@ -221,13 +225,15 @@ def axis_line(
     cells = [TextSpan("─", TextRole.DIM)] * room
     marked = _marked_columns(series, room, markers)
     steps = [step for step in TICK_STEPS_MS if step >= series.step_ms]
-    fitting = (it for it in steps if it * room >= (MIN_TICK_GAP + 3 * (it < 60_000)) * span_ms)
-    step_ms = next(fitting, span_ms)
+    step_ms = next((step for step in steps if step * room >= MIN_TICK_GAP * span_ms), span_ms)
+    if span_ms < SHORT_CHART_MS:  # Markers cover many of its labels, so every interval is tried.
+        step_ms = max(1_000, series.step_ms)
     pattern = "%b %d" if step_ms >= DAY_MS else "%H:%M" if step_ms >= 60_000 else "%H:%M:%S"
     start = datetime.fromtimestamp(series.start_ms / 1000, UTC).astimezone(zone)
     offset = start.utcoffset()
     local_ms = series.start_ms + (round(offset.total_seconds() * 1000) if offset else 0)
     first_ms = series.start_ms + (0 if series.step_ms >= DAY_MS else -local_ms % step_ms)
+    free = 0
     for at_ms in range(first_ms, series.end_ms, step_ms):
         column = (at_ms - series.start_ms) * room // span_ms
         # The middle of a day has that day's date, whichever time zone the day started in.
@@ -235,7 +241,8 @@ def axis_line(
         moment = datetime.fromtimestamp(named_ms / 1000, UTC).astimezone(zone)
         label = "┴" + moment.strftime(pattern)
         covered = range(column, column + len(label))
-        if covered.stop <= room and not any(place in marked for place in covered):
+        if free <= column and covered.stop <= room and marked.keys().isdisjoint(covered):
+            free = covered.stop + 1
             cells[column : covered.stop] = [TextSpan(letter, TextRole.DIM) for letter in label]
     for column, mark in marked.items():
         cells[column] = mark

@@ -38,7 +38,8 @@ from engine.stream.changes import with_short_paths
 from engine.stream.findings import ShownFinding
 from engine.stream.log_repeats import folded
 from engine.stream.queries import Diagnostics, RouteTraffic, ServiceDetails
-from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
+from engine.stream.service_status import service_traffic
+from engine.stream.state import NO_DATA, Health, LinkRow, ScreenState, ServiceRow
 
 _WORST_FIRST = (Health.BROKEN, Health.WARN, Health.UNKNOWN, Health.OK)
 _ROUTE_COLUMNS = (
@@ -93,7 +94,12 @@ def trend_lines(
     trend = state.trends.get(service)
     if trend is None:
         return paragraph("no traffic has been measured for this service", width, TextRole.DIM)
-    group = (traffic_series(trend), error_series(trend), latency_series(trend))
+    errors = error_series(trend)
+    if (row := state.services.get(service)) is not None:
+        # The newest interval lags behind, and would contradict the service's health.
+        share = service_traffic(state, row).errors
+        errors = errors._replace(current=NO_DATA if share is None else 1_000 * share)
+    group = (traffic_series(trend), errors, latency_series(trend))
     return chart_group(group, width, height, markers_of(state, service), zone)
 
 

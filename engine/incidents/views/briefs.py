@@ -24,7 +24,7 @@ from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
 from engine.stream.state import TimelineEntry
-from engine.summary.change_text import diff_excerpt
+from engine.summary.change_text import MAX_EXCERPT_LINE_CHARS, diff_excerpt
 from engine.summary.findings import is_symptom, request_path
 from engine.summary.formatting import (
     MINUTE_MS,
@@ -136,7 +136,13 @@ def incident_brief(
 
 def _diff(summary: IncidentSummary) -> tuple[str, ...]:
     blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
-    return tuple(line for it in blamed[:1] for line in diff_excerpt(it.diff).splitlines())
+    # The excerpt cuts a long line at its end, where a link's target differs.
+    lines = (
+        it[0] + with_short_paths(it[1:], 0) if len(it) > MAX_EXCERPT_LINE_CHARS else it
+        for change in blamed[:1]
+        for it in change.diff.splitlines()
+    )
+    return tuple(diff_excerpt("\n".join(lines)).splitlines())
 
 
 def _change(change: PrecedingChange, summary: IncidentSummary) -> str:
