@@ -460,7 +460,7 @@ def test_the_probe_takes_precedence_over_request_counts() -> None:
     for second in range(11):
         feelings.see(picture(second + 1, 0.25, good=400), ["a"] if second else [])
 
-    assert feelings.of("a", "checkout") == UserImpact("checkout", 600, failed=50)
+    assert feelings.of("a", "checkout") == UserImpact("checkout", 600, failed=50, since_ms=1_000)
     assert feelings.of("b", "checkout") == UserImpact("checkout")
 
 
