@@ -195,7 +195,7 @@ async def test_the_pages_show_the_engines_values(tmp_path: Path) -> None:
         "incident?id=9": ("The ledger has no such incident",),
         "service?name=api&filter=/59": ("change", "POST /pay", "postgresql", "api-2", "/cart/59"),
         "service?name=nobody": ("Unknown service",),
-        "history?days=x": ("MTTR1 min 35 s", "Availability99.999%", "Redis was full"),
+        "history?days=x": ("MTTR1 min 35 s", "Availability99.999%", "redis was full"),
     }
     async with signed_in(tmp_path) as (_, url, browser):
         for path, texts in expected.items():
