@@ -1,5 +1,6 @@
 """Text rendering of the Changes view: the change log, and one change's verdict and diff."""
 
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
 from functools import lru_cache
@@ -14,9 +15,11 @@ from controlroom.console.draw.text import (
     TextSpan,
     clean,
     columns_that_fit,
+    fit_to_width,
     header_line,
     table_line,
 )
+from engine.stream.changes import MAX_PATH_CHARS, with_short_paths
 from engine.stream.queries import ChangeDetails
 from engine.stream.state import ChangeRow
 
@@ -33,6 +36,7 @@ _VERDICTS = {
     "unhealthy": ("✖", TextRole.BROKEN),
     "pending": ("…", TextRole.ACCENT),
 }
+_VERSIONS = re.compile(r" from( \S+ to \S+)$")
 _NO_UNDO = TextSpan("No undo: ", TextRole.DIM)
 _DIFF_ROLES = (
     (("+++", "---", "diff "), TextRole.STRONG),
@@ -50,21 +54,34 @@ def verdict_span(row: ChangeRow) -> TextSpan:
     return TextSpan(f"{glyph} {clean(row.verdict)}", role)
 
 
+def change_summary(row: ChangeRow, width: int) -> str:
+    """Return what changed. If that exceeds ``width``, cut paths and words before any versions."""
+    text = clean(row.summary)
+    for max_chars in (MAX_PATH_CHARS, 0):
+        text = text if len(text) <= width else with_short_paths(clean(row.summary), max_chars)
+    versions = _VERSIONS.search(text)
+    if len(text) <= width or versions is None or len(versions[1]) > width * 2 // 3:
+        return text
+    return fit_to_width(text[: versions.start(1)], width - len(versions[1])) + versions[1]
+
+
 def _when(at_ms: int, zone: tzinfo | None) -> str:
     return f"{datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(zone):%b %d %H:%M}"
 
 
 @lru_cache(maxsize=512)
 def _change_line(row: ChangeRow, width: int, zone: tzinfo | None) -> StyledLine:
+    columns = columns_that_fit(_COLUMNS, width, least=44)
+    room = width - sum(it.width + 1 for it in columns if it.width)
     cells = {
         "when": TextSpan(_when(row.at_ms, zone), TextRole.DIM),
         "verdict": verdict_span(row),
         "kind": TextSpan(clean(row.kind)),
-        "change": TextSpan(clean(row.summary)),
+        "change": TextSpan(change_summary(row, room)),
         "author": TextSpan(clean(row.author)),
         "id": TextSpan(clean(row.id[:8]), TextRole.DIM),
     }
-    return table_line(row.id, cells, columns_that_fit(_COLUMNS, width, least=44), width)
+    return table_line(row.id, cells, columns, width)
 
 
 def change_lines(
