@@ -25,6 +25,7 @@ _PHASES = {
     "STOPPING": OrchestratorPhase.STOPPING,
     "BACKOFF": OrchestratorPhase.RETRYING,
 }
+UNKNOWN_SIGNAL = "signal"
 _EXIT_LOG_LINE = re.compile(r" (stopped|exited|gave up): (\S+)(?: \((.*)\))?")
 """Matches an exit in supervisord's log. After "gave up", any new start must be manual."""
 
@@ -126,6 +127,16 @@ def previous_exit(pid: int, program: str, log: str) -> tuple[Who | None, str]:
     return None, ""
 
 
+def logged_signal(program: str, log: str) -> str:
+    """Return the signal that last ended ``program``, such as ``signal 9``, from supervisord's log.
+
+    The result is only ``signal`` if the log does not show which one it was.
+    """
+    exits = filter(None, map(_EXIT_LOG_LINE.search, reversed(log.splitlines())))
+    how = _normalize_exit(next((it[3] for it in exits if it[2] == program and it[3]), ""))
+    return how if how.startswith(UNKNOWN_SIGNAL) else UNKNOWN_SIGNAL
+
+
 def _normalize_exit(ended: str) -> str:
     """Convert a text such as ``terminated by SIGKILL; not expected`` to ``signal 9``."""
     found = re.match(r"(?:exit status (\d+)|terminated by (SIG\w+))", ended)
@@ -134,7 +145,7 @@ def _normalize_exit(ended: str) -> str:
     if found[1]:
         return f"code {found[1]}"
     number = getattr(signal, found[2], None)
-    return f"signal {int(number)}" if number is not None else "signal"
+    return f"signal {int(number)}" if number is not None else UNKNOWN_SIGNAL
 
 
 def _describe_exit(info: Mapping[str, object]) -> str:
@@ -143,7 +154,7 @@ def _describe_exit(info: Mapping[str, object]) -> str:
     if status < -1:
         return f"signal {-status}"
     if status == -1:
-        return "signal"
+        return UNKNOWN_SIGNAL
     if why and not status:
         # supervisord keeps no exit status for a process that exited too quickly.
         return "exited too quickly" if why.startswith("Exited too quickly") else "could not start"

@@ -10,7 +10,12 @@ from msgspec.structs import replace
 from engine.core.lifecycle import Who
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.release_links import live_release
-from engine.remediation.orchestrators.status_parsing import previous_exit, state_from_supervisord
+from engine.remediation.orchestrators.status_parsing import (
+    UNKNOWN_SIGNAL,
+    logged_signal,
+    previous_exit,
+    state_from_supervisord,
+)
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.orchestrators.supervisord.client import call_supervisord
 
@@ -78,6 +83,8 @@ async def _state(
             seen = replace(seen, release=live_release(Path(binding.release_link), latest_ms))
         except StateUnavailableError as error:
             return error
+    if seen.exit == UNKNOWN_SIGNAL and not seen.on_purpose:
+        return replace(seen, exit=logged_signal(str(info.get("name")), await _newest_log(binding)))
     if not seen.alive or info.get("now", 0) - info.get("start", 0) > NEW_PROCESS_S:
         return seen
     by, how = previous_exit(seen.pid, str(info.get("name")), await _newest_log(binding))

@@ -5,6 +5,7 @@ import pytest
 from engine.core.lifecycle import OrchestratorPhase, Who
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.status_parsing import (
+    logged_signal,
     pid_in,
     previous_exit,
     release_in,
@@ -131,6 +132,16 @@ def test_supervisords_log_shows_who_ended_the_previous_process(
     pid: int, by: Who | None, how: str
 ) -> None:
     assert previous_exit(pid, "api", LOG) == (by, how)
+
+
+@pytest.mark.parametrize(
+    ("program", "lines", "how"),
+    [("api", 4, "signal 9"), ("api", 11, "signal 11"), ("api", 9, "signal"), ("db", 4, "signal")],
+)
+def test_supervisords_log_names_the_signal_of_the_last_exit(
+    program: str, lines: int, how: str
+) -> None:
+    assert logged_signal(program, "\n".join(LOG.splitlines()[:lines])) == how
 
 
 def test_a_never_started_program_has_no_start_time_and_an_unknown_one_is_not_down() -> None:
