@@ -261,3 +261,5 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The subjects of the machine that are compared, such as its mounts, each with since when."""
     paths: dict[str, PathAccess] = {}
     """The current state of each path whose owner or mode is the subject of one of ``changes``."""
+    scanned_after_exit: tuple[str, ...] = ()
+    """The services without a process for which all changes up to the exit have been read."""

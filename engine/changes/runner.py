@@ -77,6 +77,8 @@ class ChangeRecorder:
         self._list_services, self._clock, self._redact, self._meter = services, clock, redact, meter
         self._services: tuple[ServiceTarget, ...] = ()
         self._reverting: list[str] = []
+        self._exits: dict[str, dict[_ObserverRun, int]] = {}
+        """For each service whose processes have ended, the number of each observer's first reading since."""
         self._readings: tuple[ChangeReadings, ...] = ()
         self._wake, self._compared = asyncio.Event(), asyncio.Event()
         self.report = ChangeReport(at_ms=0)
@@ -182,6 +184,11 @@ class ChangeRecorder:
             readings=self._readings,
             unreadable=self._unreadable(),
             compared=self._compared_subjects(),
+            scanned_after_exit=tuple(
+                service
+                for service, wanted in self._exits.items()
+                if all(run.finished >= count for run, count in wanted.items())
+            ),
         )
         if is_changed:
             histories = self._tracker.histories
@@ -246,6 +253,13 @@ class ChangeRecorder:
             run.due_s = 0.0
         for service in set(self._services) - set(before):
             self._tracker.note_restart(service.name)
+        wanted = {it: it.started + 1 for it in self._runs if not it.observer.is_of_machine}
+        was_running = {it.name for it in before if it.pids and not it.is_job}
+        self._exits = {
+            it.name: self._exits.get(it.name, wanted)
+            for it in self._services
+            if not it.pids and (it.name in was_running or it.name in self._exits)
+        }
 
     def _compare(self, now_s: float) -> None:
         readings: dict[str, PartsReading] = {}

@@ -82,3 +82,19 @@ class ChangeReports:
         """Check whether the machine that runs ``service`` still sends change reports."""
         found = self._states.get(service)
         return found is not None and now_ms - self._received_ms[found[0]] <= STALE_AFTER_MS
+
+    def rules_out_change(self, service: str, since_ms: int) -> bool:
+        """Check whether a scan has followed the exit of ``service``, and left no change to be judged.
+
+        Any service's changes after ``since_ms`` count, and so does an older edit that ``service`` has not loaded.
+        """
+        found = self._states.get(service)
+        if found is None or service not in self.reports[found[0]].scanned_after_exit:
+            return False
+        judged = {change for it in self.suspicions.values() for change in it.changes}
+        return not any(
+            max(it.record.at_ms, it.loaded_ms) >= since_ms
+            or (it.record.service == service and not it.loaded_ms)
+            for change, it in self._changes.items()
+            if change not in judged
+        )

@@ -86,7 +86,7 @@ class Installation:
         self.recorder = ChangeRecorder(
             *(self.stored, [self.observer]),
             *(
-                lambda: (ServiceTarget(name=PAYMENTS, pids=(self.pid,)),),
+                lambda: (ServiceTarget(name=PAYMENTS, pids=(self.pid,) * bool(self.pid)),),
                 CLOCK,
                 redact_configuration,
             ),
@@ -137,6 +137,27 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
         await asyncio.wait(made.tasks)
     made.intake.close()
     made.stored.close()
+
+
+async def test_an_exit_counts_as_scanned_only_after_a_reading_that_began_later(
+    site: Installation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(runner, "ROUND_S", 0.02)
+    readings = []
+    site.recorder.is_deep = lambda: bool(readings.append(site.pid))
+    site.observer.may_return.clear()
+    site.pid += 1
+    await until(lambda: readings)
+    site.pid = 0
+    await until(lambda: not site.recorder._services[0].pids)
+    assert site.recorder.report.scanned_after_exit == ()
+
+    site.observer.may_return.set()
+    await until(lambda: site.recorder.report.scanned_after_exit == (PAYMENTS,))
+    assert readings == [11, 0]
+
+    site.pid = 12
+    await until(lambda: not site.recorder.report.scanned_after_exit)
 
 
 async def test_a_restart_triggers_a_reading_and_only_the_engine_gets_the_diff(
