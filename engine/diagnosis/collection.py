@@ -57,10 +57,14 @@ from engine.symptoms.change_suspects import (
 )
 from engine.symptoms.clean_exits import is_missed
 from engine.symptoms.exception_surges import last_new_exception
-from engine.symptoms.exits import KILLED, last_exit
+from engine.symptoms.exits import was_killed, was_signalled
 from engine.symptoms.finding_anomalies import location_of, signal_of
 from engine.symptoms.logged_causes import FAILING_RELEASE_MS, find_cause_line
-from engine.symptoms.orchestrator_findings import blocks_requests, has_failing_replica
+from engine.symptoms.orchestrator_findings import (
+    blocks_requests,
+    has_failing_replica,
+    has_halted_replica,
+)
 from engine.symptoms.persistent_slowness import may_be_only_slow
 from engine.symptoms.service_internals import settings_changed_ms
 from engine.symptoms.site_outages import relaying_proxies, unrelated_backends
@@ -204,15 +208,19 @@ def _service_evidence(
     recent_polls, recent_ms = window.dead_for(service, now_ms, REPORT_DELAY_MS)
     line = find_cause_line(window, service, now_ms)
     steps = window.checks.requests.since(now_ms - RECENT_ERRORS_MS)
+    is_killed = polls > 0 and was_killed(window, service)
     return ServiceEvidence(
         is_down=is_dead or is_halted or is_missing,
         was_down=polls > 0 or is_halted or is_missing,
         is_dead=is_dead,
         is_halted=is_halted,
+        has_halted_replica=has_halted_replica(window, service, now_ms),
+        was_signalled=polls > 0 and was_signalled(window, service),
         down_for_ms=window.halted_for_ms(service, now_ms) if is_halted else dead_ms * (polls > 1),
         stopped_ms=life.life.since_ms if life is not None else None,
         is_forgotten=is_forgotten(window, service, now_ms),
         has_reason_to_exit=polls > 0
+        and not is_killed
         and (
             _was_changed(window, service, now_ms)
             or bool(last_new_exception(window, service, now_ms))
@@ -221,7 +229,8 @@ def _service_evidence(
         and recent_polls > 0
         and recent_ms < REPORT_DELAY_MS
         and window.changes.is_current(service, now_ms)
-        and last_exit(window, service) not in KILLED,
+        and not is_killed
+        and not window.changes.rules_out_change(service, now_ms - RECENT_WORK_MS),
         logged_cause=line.cause if line is not None else "",
         internal_errors=sum(it.internal_errors for it in steps if it.target == service),
         fails_without_timeout=has_failing_replica(window, service, now_ms)

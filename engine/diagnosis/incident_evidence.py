@@ -20,6 +20,9 @@ class ServiceEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it is down, or was within ``RECENT_DEATH_MS``."""
     is_dead: bool = False
     is_halted: bool = False
+    has_halted_replica: bool = False
+    was_signalled: bool = False
+    """Whether its orchestrator saw a signal end it."""
     down_for_ms: int = 0
     """How long it has been halted, or has been dead in at least two reports."""
     stopped_ms: int | None = None
@@ -27,7 +30,7 @@ class ServiceEvidence(msgspec.Struct, frozen=True, kw_only=True):
     is_forgotten: bool = False
     """Whether somebody stopped it, and others have failed since."""
     has_reason_to_exit: bool = False
-    """Whether a release, new settings, a manual restart or a new exception preceded its exit."""
+    """Whether a release, new settings, a manual restart or a new exception preceded its exit, unless it was killed."""
     has_just_failed: bool = False
     """Whether it exited with an error so recently that a change which explains it may be unreported."""
     logged_cause: str = ""

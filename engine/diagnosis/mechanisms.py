@@ -120,17 +120,17 @@ def processes(evidence: Evidence) -> Iterator[Candidate]:
     """Yield each process that is down or stopped. It is confirmed if nothing made it exit."""
     reached = with_dependencies(evidence.outage.services, evidence.manifest)
     for service, it in evidence.services.items():
-        if not (it.was_down or it.is_forgotten or it.stopped_ms is not None):
+        is_halted = it.is_halted or (it.has_halted_replica and not it.is_down)
+        if not (it.was_down or is_halted or it.is_forgotten or it.stopped_ms is not None):
             continue
-        is_unexplained = it.down_for_ms >= DEATH_SETTLE_MS and (
-            it.is_halted or not it.has_reason_to_exit
-        )
+        is_settled = it.down_for_ms >= DEATH_SETTLE_MS or it.was_signalled or it.has_halted_replica
+        is_unexplained = is_settled and (is_halted or not it.has_reason_to_exit)
         is_confirmed = it.is_forgotten or (service in reached and is_unexplained)
         yield Candidate(
             mechanism=Mechanism.PROCESS,
-            cause="halted" if it.is_halted else "dead" if it.stopped_ms is None else "stopped",
+            cause="halted" if is_halted else "dead" if it.stopped_ms is None else "stopped",
             service=service,
-            fault=FaultKind.HANG if it.is_halted else FaultKind.CRASH,
+            fault=FaultKind.HANG if is_halted else FaultKind.CRASH,
             strength=Strength.CONFIRMED if is_confirmed else Strength.POSSIBLE,
             onset_ms=it.stopped_ms or evidence.now_ms - it.down_for_ms,
         )

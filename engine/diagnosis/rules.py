@@ -183,7 +183,7 @@ def _is_machine_cause(_subject: Candidate, other: Candidate, _evidence: Evidence
 def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) -> bool:
     """Check whether ``other`` can have made a process exit. Nothing explains a halt or a stop."""
     state, manifest = evidence.service(process.service), evidence.manifest
-    if state.is_halted or state.is_forgotten:
+    if process.fault is FaultKind.HANG or state.is_forgotten:
         return False
     needed = with_dependencies((process.service,), manifest)
     if other.finding is not None:

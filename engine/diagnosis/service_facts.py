@@ -13,6 +13,7 @@ from engine.symptoms.broken_links import answers_any_caller
 from engine.symptoms.check_causes import fails_tls, restart_cannot_fix
 from engine.symptoms.clean_exits import has_quit_unmissed, is_missed
 from engine.symptoms.exception_surges import own_error_spike
+from engine.symptoms.exits import down_reports
 from engine.symptoms.forecasts import forecasts
 from engine.symptoms.logged_causes import find_cause_line, released_ms
 from engine.symptoms.orchestrator_findings import current_findings
@@ -118,7 +119,7 @@ def _downtime(
     callers are still failing and nothing else would explain that. An exit caused by a new release
     is not a crash and does not count.
     """
-    gone, for_ms = window.dead_for(service, now_ms)
+    gone, for_ms = down_reports(window, service, now_ms)
     if has_quit_unmissed(window, service, now_ms):
         return 0, 0
     view = window.life(service)

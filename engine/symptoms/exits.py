@@ -1,5 +1,6 @@
 """How a service's process last ended. No I/O."""
 
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
@@ -17,3 +18,24 @@ def last_exit(window: SlidingWindow, service: ServiceName) -> str:
     if view is None:
         return status.exit if window.is_rehearsal else ""
     return status.exit or (status.last_exit if view.life.again else "")
+
+
+def was_killed(window: SlidingWindow, service: ServiceName) -> bool:
+    """Check whether the process was last ended from outside. Notes, such as a count of restarts, are ignored."""
+    return last_exit(window, service).partition(",")[0] in KILLED
+
+
+def was_signalled(window: SlidingWindow, service: ServiceName) -> bool:
+    """Check whether a signal that the orchestrator did not send last ended the process."""
+    return last_exit(window, service).startswith("signal")
+
+
+def down_reports(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[int, int]:
+    """Return how many reports in a row show ``service`` as down, and for how many ms.
+
+    One report may catch the middle of a restart, so a crash needs two. A fatal signal counts as both.
+    """
+    count, for_ms = window.dead_for(service, now_ms)
+    view = window.life(service) if count == 1 else None
+    is_dead = view is not None and view.life.state is ProcessLifecycleState.DEAD
+    return count + (is_dead and was_signalled(window, service)), for_ms

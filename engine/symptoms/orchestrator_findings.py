@@ -113,6 +113,12 @@ def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int
     return any(it.is_of_one_replica for it in current_findings(window, service, now_ms))
 
 
+def has_halted_replica(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a signal has suspended one of several replicas."""
+    found = current_findings(window, service, now_ms)
+    return any(it.kind is OrchestratorFindingKind.HALTED for it in found)
+
+
 def finding_needing_operator(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> OrchestratorFinding | None:

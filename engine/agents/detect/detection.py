@@ -39,6 +39,7 @@ from engine.core.types import (
 from engine.symptoms.backlogs import backlog_anomalies
 from engine.symptoms.change_suspects import change_anomalies
 from engine.symptoms.clean_exits import has_quit, has_quit_unmissed, misses_stopped
+from engine.symptoms.exits import down_reports
 from engine.symptoms.finding_anomalies import finding_anomalies
 from engine.symptoms.forecasts import forecasts
 from engine.symptoms.logged_causes import MIN_REPEATS
@@ -332,7 +333,7 @@ def _liveness_anomalies(
     }
     all_ill = sum(run > 0 for run in runs.values())
     for spec in manifest.service:
-        gone, _ = window.dead_for(spec.name, now_ms)
+        gone, _ = down_reports(window, spec.name, now_ms)
         if has_quit_unmissed(window, spec.name, now_ms):
             gone = 0
         permille = _DEAD_PERMILLE[min(gone, len(_DEAD_PERMILLE) - 1)]

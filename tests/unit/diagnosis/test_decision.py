@@ -343,3 +343,18 @@ def test_errors_elsewhere_revise_a_confirmed_crash_only_after_the_process_is_bac
     for state, is_new in ((DEAD, False), (ServiceEvidence(), True)):
         decision = decide(evidence(confirmed=crash, agreed=(THROWS,), services={DB: state}))
         assert is_new_cause(decision, [THROWS]) is is_new
+
+
+@pytest.mark.parametrize(
+    ("state", "fault", "is_confirmed"),
+    [
+        (replace(DEAD, down_for_ms=0, was_signalled=True), FaultKind.CRASH, True),
+        (replace(DEAD, down_for_ms=0), FaultKind.CRASH, False),
+        (replace(DEAD, was_signalled=True, has_reason_to_exit=True), FaultKind.CRASH, False),
+        (ServiceEvidence(has_halted_replica=True), FaultKind.HANG, True),
+        (ServiceEvidence(), FaultKind.HANG, False),
+    ],
+)
+def test_a_signal_confirms_a_crash_or_a_hang_at_once(state, fault, is_confirmed):
+    decision = decide(evidence(services={WEB: state}, last_agreed=suspect(WEB, fault)))
+    assert (decision.confirmed is not None) is is_confirmed
