@@ -21,7 +21,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.symptoms.suppression import is_stopped
+from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP, all_checked_ms
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import LinkSeries
@@ -41,6 +41,7 @@ __all__ = [
     "recent_streak",
     "services_blocking_users",
     "starting_services",
+    "suspected_probe_targets",
     "user_impact_since_ms",
     "user_probe_anomalies",
 ]
@@ -61,6 +62,9 @@ INTERMITTENT_FAILURES = 3
 """So many failed probes within ``INTERMITTENT_MS`` are an outage even with good ones between them."""
 STEADY_AFTER = 6
 """Good probes in a row that end intermittent failures. One round of follow-up requests provides them."""
+MIN_WAITING = 3
+"""Fewer waiting connections are no reason to probe out of turn. A healthy service often has one or two."""
+_UNDIAGNOSED_STATUSES = frozenset({IncidentStatus.CLAIMED, IncidentStatus.OPEN})
 _CAUSE_SEARCH_STATUSES = frozenset(
     {IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.HANDED_OVER}
 )
@@ -107,6 +111,43 @@ def incident_probe_targets(
     return frozenset(map(str, ill)).union(
         map(probe_source_name, _possible_dependents(ill, manifest))
     )
+
+
+def suspected_probe_targets(
+    incidents: Iterable[IncidentLifecycleState], window: SlidingWindow, now_ms: int
+) -> frozenset[str]:
+    """Return the services and user-facing probes that are worth a check out of turn.
+
+    They are those of an undiagnosed incident, and those of a service that is suspended or keeps
+    connections waiting. Queues are expected during a manual restart, and a probe would only lengthen them.
+    """
+    manifest = window.manifest
+    stuck = {
+        it.name
+        for it in manifest.service
+        if (status := window.status(it.name)) is not None
+        and (status.halted or status.unanswered >= MIN_WAITING)
+        and (window.is_halted(it.name, now_ms) or window.keeps_waiting(it.name, now_ms))
+    }
+    if stuck:
+        calm = suppressed_until_ms(window, manifest, now_ms)
+        stuck = {it for it in stuck if calm.get(it, 0) <= now_ms}
+    new = [it for it in incidents if it.status in _UNDIAGNOSED_STATUSES]
+    if not (stuck or new):
+        return frozenset()
+    probes = map(probe_source_name, _possible_dependents(stuck, manifest))
+    return incident_probe_targets(new, manifest).union(stuck, probes)
+
+
+def is_seen_by_own_probe(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -> bool:
+    """Check whether ``anomaly`` comes from a probe or health check that no other agent has the result of."""
+    signal = anomaly.signal
+    if window.cadence.health_ms:
+        return False
+    if signal.kind is SignalKind.LIVENESS:
+        return len(window.bad_answers(signal.service, 0, now_ms)) > 1
+    link = (signal.caller, signal.service)
+    return link in window.links and window.is_own_page(link)
 
 
 def _possible_dependents(services: Collection[ServiceName], manifest: Manifest) -> set[ServiceName]:

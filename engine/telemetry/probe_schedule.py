@@ -11,6 +11,9 @@ response in three seconds, an agent retries once before it reports a failure.
 After a failure or during an incident, every turn is used and one bad response is enough. The
 observer then checks every 24 seconds, or every 12 for the user-facing URL.
 
+When a URL first comes under suspicion, the first f + 1 agents, who suffice to open an incident, check
+it without waiting for their turns. That adds at most three open requests.
+
 One good retry does not clear a failed probe, because a load balancer may have sent it to another
 replica. After a short series of failures, an agent sends a few follow-up requests and reports every
 result.
@@ -56,6 +59,8 @@ OBSERVER_PROBE_EVERY = 2
 """At the user-facing address, which the UI shows first, the observer gets one in this many rounds."""
 OBSERVER_HEALTHY_EVERY = 12
 """While all checks are healthy, the observer uses one turn in this many rounds."""
+OUT_OF_TURN_EVERY_MS = 30_000
+"""Without an incident, an agent checks an address out of turn at most this often. Queues come and go on a busy site."""
 MISSED_MS = 1_000
 """A process that is later than this for its turn skips it, to avoid overlapping the next one."""
 STALL_MS = 1_000
@@ -187,13 +192,22 @@ class CheckScheduler:
         self._numbers = 0
         self._last_turn = -1
         self._looked_ms: int | None = None
+        self._suspicion: tuple[str, bool] | None = None
+        """The suspected URL that has been checked, and whether it had an incident then."""
+        self._out_of_turn_from_ms = 0
 
-    def step(self, wall_ms: int, now_ms: int, in_question: Collection[str] = ()) -> list[Effect]:
+    def step(
+        self,
+        wall_ms: int,
+        now_ms: int,
+        in_question: Collection[str] = (),
+        suspected: Sequence[str] = (),
+    ) -> list[Effect]:
         """Advance the health check schedule, and return which requests to send, cancel or report.
 
         Call this several times per second. ``wall_ms`` is the wall-clock time that all processes
         share, and ``now_ms`` is monotonic time. The caller also lists the URLs that an open
-        incident concerns.
+        incident concerns, and those whose failure is ``suspected`` but not yet diagnosed.
         """
         self._sleep_through(now_ms)
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
@@ -202,8 +216,11 @@ class CheckScheduler:
         if self._only_looks and is_in_question and not self._was_in_question:
             question = self._users_page  # The first notification should have the probe's reason.
         self._was_in_question = is_in_question
-        if question is not None and self._visit is None:
+        early = self._out_of_turn(suspected, in_question, now_ms)
+        if (question := early or question) is not None and self._visit is None:
             asks_again = not (self._only_looks or in_question or self._is_close)
+            # Only the first agent needs two failures. The others confirm its claim with one.
+            asks_again &= not (early and self._place.number)
             self._visit = _Visit(question, now_ms, asks_again, [], [])
             effects.append(self._ask(self._visit, now_ms))
         return effects
@@ -319,6 +336,26 @@ class CheckScheduler:
         if is_odd:  # Start each agent on a different URL.
             return urgent[(rounds + self._place.number) % len(urgent)]
         return self._order[turn // HEALTHY_EVERY % len(self._order)]
+
+    def _out_of_turn(
+        self, suspected: Sequence[str], in_question: Collection[str], now_ms: int
+    ) -> str | None:
+        """Return a newly suspected URL that this agent should check at once, or None."""
+        question = next((it for it in suspected if it in self._well), None)
+        if question is None or self._place.number > (self._place.agents - 1) // 3:
+            self._suspicion = None
+            return None
+        suspicion = question, question in in_question
+        is_resting = question not in in_question and now_ms < self._out_of_turn_from_ms
+        if suspicion == self._suspicion or is_resting:
+            return None
+        if self._visit is not None and self._visit.question != question:
+            return None  # It stays due.
+        self._suspicion = suspicion
+        if self._visit is not None or question in self._ill:
+            return None
+        self._out_of_turn_from_ms = now_ms + OUT_OF_TURN_EVERY_MS
+        return question
 
     def _first_round(self, now_ms: int) -> str | None:
         """Return a URL that this process has never checked, so that it is checked without delay.

@@ -40,6 +40,8 @@ from engine.core.types import (
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
 from engine.symptoms.change_suspects import requested_undo_signals
+from engine.symptoms.probe_evidence import is_seen_by_own_probe
+from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.site_outages import awaits_site_probe, services_of_failing_sites
 from engine.symptoms.suppression import awaits_status
 from engine.telemetry.sliding_window import SlidingWindow
@@ -48,6 +50,7 @@ DEPUTY_OPENS_AFTER_MS = 1_500
 """How long an agent without the detection role waits before it opens an incident itself.
 
 Agents poll once a second at different offsets, so the detection agent sees an anomaly within a second.
+That does not hold for the result of an agent's own probe, which is reported without this wait.
 """
 SETTLE_MS = 4_000
 """Time after an incident closes during which leftover data in the window opens no new one."""
@@ -137,7 +140,12 @@ class IncidentOpener:
         is_crowded = len(waiting) >= MAX_OPEN_INCIDENTS
         if is_crowded and self._council.law.fold < SymptomSourcesCited.SINCE:
             return  # The claim would be ignored until another incident closes.
-        patience = 0 if self._role is AgentRole.DETECTION else DEPUTY_OPENS_AFTER_MS
+        is_first = self._role is AgentRole.DETECTION or any(
+            it.likelihood_permille >= ALARM_PERMILLE
+            and is_seen_by_own_probe(self._window, it, now.unix_ms)
+            for it in anomalies
+        )
+        patience = 0 if is_first else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
         if awaits_site_probe(self._window, {it.signal.service for it in anomalies}, now.unix_ms):
             patience += AWAITS_SITE_MS

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from engine.telemetry.probe_schedule import FOLLOW_UPS, address_of
+from engine.telemetry.probe_schedule import FOLLOW_UPS, REQUEST_TIMEOUT_MS, address_of
 from engine.telemetry.samples import HealthCheckResult
 from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
 
@@ -69,7 +69,7 @@ def test_a_display_only_process_probes_soon_once_user_impact_is_suspected(
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
-    ("answer", "after_ms", "within_s"), [(UNWELL, 60, 15), (REFUSED, 1, 15), (SILENT, NEVER, 20)]
+    ("answer", "after_ms", "within_s"), [(UNWELL, 60, 11), (REFUSED, 1, 11), (SILENT, NEVER, 18)]
 )
 def test_two_agents_quickly_detect_that_every_probe_fails(
     answer: HealthCheckResult, after_ms: int, within_s: int, seed: int
@@ -78,9 +78,35 @@ def test_two_agents_quickly_detect_that_every_probe_fails(
     swarm = Swarm(seed, site).run(BEFORE_S + 90)
 
     assert swarm.incidents[0] - since_ms <= 1_000 * within_s
-    assert swarm.most_open <= 4
-    assert swarm.most_a_minute() <= 35
+    assert swarm.most_open <= 6
+    assert swarm.most_a_minute() <= 36
     assert swarm.over == []
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_hang_opens_an_incident_one_check_after_the_kernel_shows_its_queue(seed: int) -> None:
+    site, since_ms = breaks(seed, SILENT, NEVER)
+    swarm = Swarm(seed, site)
+    swarm.has_queue = lambda at_ms: at_ms >= since_ms + 2_000
+
+    swarm.run(BEFORE_S + 60)
+
+    assert REQUEST_TIMEOUT_MS <= swarm.incidents[0] - since_ms <= 9_500
+    assert swarm.most_open <= 6
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("after_ms", "period_ms"), [(60, 4_000), (2_500, 4_000), (60, NEVER)])
+def test_a_queue_on_a_working_site_adds_few_probes_and_no_claim(
+    after_ms: int, period_ms: int, seed: int
+) -> None:
+    swarm = Swarm(seed, lambda _at_ms, _place: (WELL, after_ms))
+    swarm.has_queue = lambda at_ms: at_ms % period_ms < period_ms // 2
+
+    swarm.run(150)
+
+    assert swarm.claims == 0
+    assert swarm.most_a_minute(30_000) <= 12 + 4 * (period_ms < NEVER)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -92,7 +118,7 @@ def test_an_outage_is_also_detected_while_an_agent_is_down(seed: int) -> None:
     swarm.run(60)
 
     assert swarm.incidents[0] - since_ms <= 25_000
-    assert swarm.most_open <= 4
+    assert swarm.most_open <= 6
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -63,6 +63,8 @@ class Swarm:
         self.incidents: list[int] = []
         self.over: list[int] = []
         self.claims = 0
+        self.has_queue: Callable[[int], bool] = lambda _at_ms: False
+        """Returns whether the kernel shows waiting connections at a time."""
 
     def process(self, place: int) -> Process:
         visits = CheckScheduler(
@@ -95,7 +97,10 @@ class Swarm:
                 process.waiting.pop(number, None)
                 effects += process.visits.answered(number, answer, self.now_ms)
         wall_ms = START_MS + self.now_ms + process.clock_ms
-        effects += process.visits.step(wall_ms, self.now_ms, [PAGE] if is_heard else [])
+        is_suspected = self.has_queue(self.now_ms) or (is_heard and len(self.witnesses) < 2)
+        effects += process.visits.step(
+            wall_ms, self.now_ms, [PAGE] * is_heard, [PAGE] * is_suspected
+        )
         for effect in effects:
             match effect:
                 case SendCheckRequest(number, question):
