@@ -74,6 +74,7 @@ from engine.symptoms.probe_evidence import (
     incident_probe_targets,
     latest_probe_results,
     starting_services,
+    suspected_probe_targets,
 )
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
@@ -342,6 +343,9 @@ class Agent:
                 in_question=self._in_question,
                 agents=self._n,
                 answered=self._folder / "answered",
+                suspected=lambda: suspected_probe_targets(
+                    self._council.open_incidents, self._window, self._clock.unix_ms()
+                ),
             )
 
         if self._settings is not None:

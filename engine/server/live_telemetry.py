@@ -94,6 +94,7 @@ class LiveTelemetrySources:
         on_line: LineSink | None = None,
         api: ApiHandler | None = None,
         on_release: Callable[[ImageRelease, int], None] | None = None,
+        suspected: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Set up the telemetry sources of one process: an agent, a node or the engine.
 
@@ -116,6 +117,7 @@ class LiveTelemetrySources:
             on_line: Receives the log lines that are read.
             api: Answers the ingest endpoint's requests about changes. Only the engine has one.
             on_release: Receives the releases that a Prometheus server shows, each with its time.
+            suspected: Returns the services that get a health check at once.
         """
         self.intake = Intake()
         """The queue of records that this process fetched itself."""
@@ -146,7 +148,7 @@ class LiveTelemetrySources:
         """This process's polling offset within each second."""
         self._sample_every_ms = EVERY_MS
         self._clock = clock
-        self._in_question = in_question
+        self._in_question, self._suspected = in_question, suspected
         self._agents = agents or settings.agents
         self._answered = HealthyOnceUrls(answered)
         self._rng = random.Random(place)
@@ -260,7 +262,7 @@ class LiveTelemetrySources:
             questions += health.questions()
         if questions:
             place = RotationSlot(self._place, self._agents)
-            in_turn = CheckRunner(questions, place, self._clock, self._in_question)
+            in_turn = CheckRunner(questions, place, self._clock, self._in_question, self._suspected)
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:

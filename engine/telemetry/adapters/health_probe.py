@@ -131,11 +131,13 @@ class CheckRunner:
         place: RotationSlot,
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
+        suspected: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Create a runner for the health checks in ``questions``.
 
         ``place`` is this process's position in the rotation of agents. ``in_question`` returns the
-        names of the services and probes that are part of an open incident.
+        names of the services and probes that are part of an open incident, and ``suspected`` those
+        that should be checked at once.
         """
         at: defaultdict[str, dict[str, list[UrlCheck]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
@@ -149,6 +151,7 @@ class CheckRunner:
         self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
+        self._suspected = suspected
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
@@ -163,12 +166,13 @@ class CheckRunner:
             asyncio.TaskGroup() as tasks,
         ):
             while True:
-                named = frozenset(self._in_question())
+                named, suspected = frozenset(self._in_question()), self._suspected()
                 for address in self._addresses:
                     effects = address.visits.step(
                         self._clock.unix_ms(),
                         self._now_ms(),
                         urls_under_investigation(address.questions, named),
+                        urls_under_investigation(address.questions, suspected) if suspected else (),
                     )
                     self._carry_out(effects, address, session, tasks)
                 await asyncio.sleep(until_next_tick_s(TICK_S))
