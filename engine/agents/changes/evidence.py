@@ -1,5 +1,7 @@
 """Collects what an agent's own telemetry shows about a service since a deployment. No I/O."""
 
+import re
+
 from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import Surroundings
@@ -10,7 +12,7 @@ from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvide
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
 from engine.checks.sites.outages import OWN_STATUSES
 from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
-from engine.core.types import ServiceName
+from engine.core.types import ChangeKind, ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
 from engine.symptoms.site_outages import services_behind
@@ -50,6 +52,11 @@ SITE_ONSET_MS = 15_000
 _UNANSWERED = frozenset(
     {TIMEOUT, REFUSED, UNREACHABLE, CLOSED, *map(status_reason, (502, 503, 504))}
 )
+_MISSING_SCHEMA = re.compile(
+    r"(?i)undefined ?(?:column|table)|(?:unknown|no such|invalid) (?:column|table)|migration"
+    r"|\b(?:column|relation|table)\b.{0,120}(?:does not|doesn.t) exist"
+)
+"""Matches the errors of code that was started before its migration."""
 _WORKLOADS = ("Deployment ", "StatefulSet ", "DaemonSet ")
 _ACCESS_LOG = ("", ServiceName(""))
 
@@ -67,6 +74,9 @@ class EvidenceCollector:
         self._edited_ms = made_ms if readings.started_ms - made_ms > OLD_EDIT_MS else 0
         self._read_ms: dict[Link, int] = {}
         self._pods_fail_ms = 0
+        self._threw_ms: tuple[int, int] | None = None
+        """When this agent first and last saw a new exception since the deployment's restart."""
+        self._exceptions = 0
         started_ms = readings.started_ms
         self._routine = {it.template for it in window.logs(self._service, 0, started_ms)}
         from_s = window.history.logs_from_s
@@ -169,6 +179,7 @@ class EvidenceCollector:
             error_lines=lines,
             new_exceptions=exceptions,
             repeats_exceptions=repeats,
+            throwing_ms=self._throwing_ms(readings, exceptions, now_ms),
             effects=around.effects,
             other_findings=around.other_findings,
             is_out_of_memory=around.is_out_of_memory,
@@ -226,7 +237,7 @@ class EvidenceCollector:
     def _follow_calls(self, readings: ChangeReadings, now_ms: int) -> dict[Link, RouteReadings]:
         """Add the newest calls. The totals of access logs stand in for missing readings of routes."""
         if readings.settled_ms != self._settled_ms:
-            self._settled_ms, self._read_ms = readings.settled_ms, {}
+            self._settled_ms, self._read_ms, self._threw_ms = readings.settled_ms, {}, None
             self._calls = {link: replace(it, after=()) for link, it in self._calls.items()}
         links = [*self._links(), *([] if readings.routes else [_ACCESS_LOG])]
         for link in links:
@@ -307,6 +318,23 @@ class EvidenceCollector:
             and not self._threw_before(readings.started_ms)
         )
         return count, repeats
+
+    def _throwing_ms(self, readings: ChangeReadings, exceptions: int, now_ms: int) -> int:
+        """Return for how long the count of new ``exceptions`` has grown, or 0 if a migration is involved."""
+        if exceptions > self._exceptions:
+            self._threw_ms = (self._threw_ms[0] if self._threw_ms else now_ms), now_ms
+        self._exceptions = exceptions
+        if self._threw_ms is None or self._involves_migration(readings.started_ms, now_ms):
+            return 0
+        return self._threw_ms[1] - self._threw_ms[0]
+
+    def _involves_migration(self, started_ms: int, now_ms: int) -> bool:
+        """Check whether a migration has run around the deployment, or its errors show that one is due."""
+        records = (it.record for it in self._window.changes.by_id.values())
+        lines = self._window.logs(self._service, started_ms, now_ms)
+        return any(
+            it.kind is ChangeKind.SCHEMA and it.at_ms >= started_ms - START_MS for it in records
+        ) or any(it.level in ERROR_LEVELS and _MISSING_SCHEMA.search(it.template) for it in lines)
 
     def _threw_before(self, started_ms: int) -> bool:
         """Check whether the service already logged exceptions steadily. A release may reword them."""

@@ -33,6 +33,8 @@ WORKED_MS = 30_000
 MIN_REQUESTS = 60
 """With no failure among this many requests, the error rate is below 5 % with 95 % confidence."""
 ERRORS_MARGIN, ERRORS_LAST_MS = 0.02, 18_000
+BROKEN_LASTS_MS, MIN_BROKEN = 5_000, 5
+"""How long and how often a route must fail if the application answers all its requests with a new exception."""
 REJECTED_MARGIN = 0.6
 MIN_MISSED = 6
 """4xx responses count once this many successful requests would have been expected instead."""
@@ -90,6 +92,8 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     new_exceptions: int = 0
     repeats_exceptions: bool = False
     """Whether new exceptions began with the deployment, have recurred since and still do."""
+    throwing_ms: int = 0
+    """The time between the first and the latest new exception. It is 0 if a migration may end them."""
     effects: int = 0
     """The number of findings that began with the deployment and that it can have caused."""
     other_findings: int = 0
@@ -123,9 +127,9 @@ def judge(readings: ChangeReadings, own: AgentEvidence, now_ms: int) -> Judgemen
     """Return the verdict on a deployment as of ``now_ms``, with its reason and figures."""
     logged = readings.routes
     ready_ms = _ready_ms(readings, own)
-    tests = [_test(it, logged[0], ready_ms) for it in logged]
+    tests = [_with_exceptions(_test(it, logged[0], ready_ms), own) for it in logged]
     tests[1:] = [_in_context(it, tests[0]) for it in tests[1:]]
-    tests += [_test(it, it, ready_ms) for it in own.calls]
+    tests += [_with_exceptions(_test(it, it, ready_ms), own) for it in own.calls]
     tests += [_test(it, it, ready_ms)._replace(is_probe=True) for it in own.probes]
     if (leak := judge_leak(readings, is_out_of_memory=own.is_out_of_memory)) is not None:
         return leak
@@ -254,6 +258,29 @@ def _test(route: RouteReadings, whole: RouteReadings, ready_ms: int) -> _RouteTe
     missed = _expected(route, Period(ready_ms, after[0].to_ms)) if after else 0
     has_hung = errors is Course.RAISED and since.failed == since.requests and missed >= MIN_MISSED
     return _RouteTest(route, after, errors, latency, failed_before, has_hung=has_hung)
+
+
+def _with_exceptions(test: _RouteTest, own: AgentEvidence) -> _RouteTest:
+    """Accept a rise early if the application has failed every request of a route, and keeps throwing.
+
+    The usual wait lets a start or a burst pass. Neither makes a running application do that.
+    """
+    if test.errors is not Course.UNSURE or test.is_rejected or own.throwing_ms < BROKEN_LASTS_MS:
+        return test
+    before, since = test.readings.before, merged(test.after)
+    answered = since.failed - since.unanswered
+    is_broken = (
+        before.requests > before.failed
+        and since.failed == since.requests
+        and answered >= max(MIN_BROKEN, 2 * since.unanswered)
+        and len(test.after) > 1
+        and since.to_ms - since.from_ms >= BROKEN_LASTS_MS
+    )
+    if not is_broken:
+        return test
+    usual = Baseline(before.failed / before.requests, before.requests)
+    is_proven = usual.evidence(answered, answered, ERRORS_MARGIN) >= PROOF
+    return test._replace(errors=Course.RAISED) if is_proven else test
 
 
 def _rejections(route: RouteReadings, after: Sequence[Period]) -> Course:
