@@ -33,6 +33,7 @@ __all__ = [
     "with_error_response",
     "with_healthy_response",
     "with_orchestrator_report",
+    "with_served_request",
     "with_timeout",
 ]
 
@@ -48,6 +49,8 @@ START_OUTAGE_MS = 25_000
 """Requests may fail this long during a start, unless the service is known to start more slowly."""
 LOADING_OUTAGE_MS = 45_000
 """Requests may wait this long for a manually started service that accepts them while it loads."""
+BACKLOG_OUTAGE_MS = 25_000
+"""After such a service has answered its first request, it may take this long to work off the waiting ones."""
 STOP_OUTAGE_MS = 20_000
 """Requests may fail this long after a manual stop, which may be the first half of a restart."""
 ERRORS_OUTAGE_MS = 3_000
@@ -422,6 +425,8 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
     """When this process first returned an error of its own, which shows that it has started. 0 until then."""
     is_loading: bool = False
     """Whether requests have timed out during this manual start, so the process is neither dead nor failing."""
+    loaded_ms: int = 0
+    """When an access log first showed that the loading process serves requests, or 0."""
 
     @property
     def outage_from_ms(self) -> int:
@@ -437,6 +442,8 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
         # The steps of one deployment share one allowance.
         in_all_ms = (self.down_ms or self.life.since_ms) + STOP_OUTAGE_MS + start_ms
         from_ms = min(self.life.since_ms + allowed_ms, in_all_ms)
+        if 0 < self.loaded_ms <= from_ms:
+            from_ms = max(from_ms, self.loaded_ms + BACKLOG_OUTAGE_MS)
         return min(from_ms, self.erring_ms + ERRORS_OUTAGE_MS) if self.erring_ms else from_ms
 
     def is_overdue(self, now_ms: int) -> bool:
@@ -589,6 +596,15 @@ def with_timeout(known: ObservedLifecycle, at_ms: int) -> ObservedLifecycle:
     """
     is_manual = known.life.by in _MANUAL_INITIATORS and known.is_coming(at_ms)
     return msgspec.structs.replace(known, is_loading=True) if is_manual else known
+
+
+def with_served_request(known: ObservedLifecycle, at_ms: int) -> ObservedLifecycle:
+    """Return the observed state of a service's process, updated after it has served a visitor.
+
+    Probes may still time out then, because they wait behind the requests that queued up during the start.
+    """
+    is_first = known.is_loading and not known.loaded_ms
+    return msgspec.structs.replace(known, loaded_ms=at_ms) if is_first else known
 
 
 def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:

@@ -27,6 +27,7 @@ from engine.core.lifecycle import (
     with_error_response,
     with_healthy_response,
     with_orchestrator_report,
+    with_served_request,
     with_timeout,
 )
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
@@ -291,8 +292,10 @@ class SlidingWindow:
 
     def _add_checks(self, seen: ChecksObservation) -> None:
         for step in self.checks.add(seen.report, seen.at_ms, self.manifest):
+            target = ServiceName(step.target)
+            if step.requests > step.failed and target in self._lives:
+                self._lives[target] = with_served_request(self._lives[target], step.at_ms)
             if step.internal_errors:
-                target = ServiceName(step.target)
                 self._note_error(target, status_reason(500), step.from_ms, step.at_ms)
         if self._first_ms is None and not self.cadence.calls_ms:
             self._first_ms = seen.at_ms
