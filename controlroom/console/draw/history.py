@@ -14,13 +14,13 @@ from controlroom.console.draw.text import (
     clean,
     clock,
     columns_that_fit,
-    format_short_duration,
     header_line,
     table_line,
 )
 from controlroom.shared.playback import Playback
 from controlroom.shared.store import LinkStatus, ScreenStore
 from engine.stream.briefs import SEVERITY_NAMES
+from engine.stream.incident_status import duration_label, format_time_span
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentDetails, IncidentHistory
@@ -30,7 +30,7 @@ _COLUMNS = (
     Column("#", 5, 9, right=True),
     Column("sev", 4, 7),
     Column("started", 12, 6),
-    Column("duration", 9, 5, right=True),
+    Column("duration", 11, 5, right=True),
     Column("status", 18, 7),
     Column("title", 0, 8),
     Column("fix", 30, 3),
@@ -54,7 +54,7 @@ def past_lines(
 
 def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     began = datetime.fromtimestamp(row.opened_ms / 1_000, UTC).astimezone(zone)
-    took = format_short_duration(row.closed_ms - row.opened_ms) if row.closed_ms else "open"
+    took = duration_label(row) if row.closed_ms else "open"
     role = TextRole.OK if row.shown_status in _RESOLVED_STATUSES else TextRole.BROKEN
     return {
         "#": TextSpan(clean(row.number)),
@@ -72,7 +72,7 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
 def reliability_text(history: IncidentHistory) -> str:
     """Return the number of incidents, the MTTR and the availability of the whole period."""
     count = sum(day.incidents for day in history.days)
-    mttr = "–" if history.mttr_ms is None else format_short_duration(history.mttr_ms)
+    mttr = "–" if history.mttr_ms is None else format_time_span(history.mttr_ms)
     # Rounded down, so that a period with an outage never reads 100%.
     share = history.availability
     available = "not measured" if share is None else f"{int(share * 1e5 + 1e-6) / 1e3:g}%"
@@ -128,6 +128,7 @@ def brief_lines(details: IncidentDetails, width: int) -> list[StyledLine]:
         ("Cause", [brief.cause, *brief.evidence]),
         ("Path", list(brief.request_path)),
         ("Changed", brief.what_changed),
+        ("Diff", brief.diff),
         ("Fix", [step.text for step in brief.fix]),
         ("Note", [f"{note.author}: {note.text}" for note in brief.notes]),
     )

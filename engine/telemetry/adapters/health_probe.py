@@ -131,11 +131,13 @@ class CheckRunner:
         place: RotationSlot,
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
+        suspected: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Create a runner for the health checks in ``questions``.
 
         ``place`` is this process's position in the rotation of agents. ``in_question`` returns the
-        names of the services and probes that are part of an open incident.
+        names of the services and probes that are part of an open incident, and ``suspected`` those
+        that should be checked at once.
         """
         at: defaultdict[str, dict[str, list[UrlCheck]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
@@ -149,6 +151,7 @@ class CheckRunner:
         self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
+        self._suspected = suspected
         self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
         """Returns the services that real traffic shows to be working at the given Unix time."""
 
@@ -166,16 +169,22 @@ class CheckRunner:
         ):
             scheduler, late_s = current_scheduler(), 0.0
             while True:
-                named, is_idle = frozenset(self._in_question()), scheduler.is_idle
+                named, suspected = frozenset(self._in_question()), self._suspected()
+                is_idle = scheduler.is_idle
                 # An idle process ticks once in each turn, so a late tick must not fall into the next.
                 wall_ms = self._clock.unix_ms() - (round(1_000 * late_s) if is_idle else 0)
                 served = self.served(self._clock.unix_ms()) if is_idle else frozenset[str]()
                 for address in self._addresses:
                     address.visits.is_served = bool(served) and address.is_covered_by(served)
-                    urgent = urls_under_investigation(address.questions, named) if named else []
-                    effects = address.visits.step(wall_ms, self._now_ms(), urgent)
+                    urgent, doubted = (
+                        urls_under_investigation(address.questions, it) if it else []
+                        for it in (named, suspected)
+                    )
+                    effects = address.visits.step(wall_ms, self._now_ms(), urgent, doubted)
                     self._carry_out(effects, address, session, tasks)
-                can_rest = not named and all(it.visits.can_rest for it in self._addresses)
+                can_rest = not (named or suspected) and all(
+                    it.visits.can_rest for it in self._addresses
+                )
                 late_s = await next_tick(TICK_S, IDLE_TICK_S if can_rest else TICK_S)
 
     def _now_ms(self) -> int:
