@@ -274,7 +274,7 @@ def _format_of(path: str, kind: ChangeKind, file: FileContent) -> ContentFormat:
     return ContentFormat.SECRET if is_secret else ContentFormat.TEXT
 
 
-def real_path(path: str | Path) -> str:
+def real_path(path: str | os.PathLike[str]) -> str:
     """Return ``path`` without symbolic links, or unchanged if it cannot be resolved.
 
     A script can name any path, and reading a link such as ``/proc/1/exe`` needs root.
@@ -282,4 +282,4 @@ def real_path(path: str | Path) -> str:
     try:
         return os.path.realpath(path)
     except (OSError, ValueError):
-        return str(path)
+        return os.fspath(path)
