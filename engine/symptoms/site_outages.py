@@ -93,6 +93,8 @@ def awaits_site_probe(window: SlidingWindow, failing: Collection[ServiceName], n
         it.is_site_outage and it.service in failing for it in window.checks.critical(now_ms)
     ):
         return False
+    if any(window.is_halted(it, now_ms) for it in failing):
+        return False  # The probes would have to time out twice, which takes longer than the wait.
     entries = (name for it in sites for name in (it.callees if it.is_ingress else (it.proxy,)))
     serving = with_dependencies({*map(ServiceName, entries)}, window.manifest)
     return not serving.isdisjoint(failing)

@@ -4,8 +4,10 @@ import asyncio
 import os
 import signal
 import subprocess
+from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -13,8 +15,11 @@ import pytest
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import lock_holder_pid
+from engine.core.process.scheduler import IDLE_TICK_S
+from engine.core.process.socket_file import call_socket
 from engine.core.process.supervisor import read_states
-from engine.notify.self_monitoring import NO_ENGINE
+from engine.notify.self_monitoring import DEAD_MAN_MS, NO_ENGINE
+from engine.remediation.actuator.status_socket import FOLLOW_REQUEST
 from tests.fleet.commands import command, environment
 from tests.receivers.office import Office, open_office
 from tests.until import until
@@ -149,3 +154,34 @@ async def test_a_killed_engine_is_reported_and_the_next_one_takes_over(
             assert not Path(f"/proc/{before}").exists()
         assert not Path(f"/proc/{after}").exists()
         assert len(office.pagerduty.alerts) == 1
+
+
+async def until_idle(paths: DataPaths) -> None:
+    """Wait until the actuator sends the status at its idle rate, which it does only if all agents are idle."""
+    reader, writer = await call_socket(paths.status_socket)
+    writer.write(FOLLOW_REQUEST)
+    times = deque([0.0], maxlen=4)
+    while len(times) < 4 or any(b - a < 0.75 * IDLE_TICK_S for a, b in pairwise(times)):
+        if (
+            not await reader.readline()
+        ):  # The actuator has reopened the socket, or we asked too late.
+            writer.close()
+            return await until_idle(paths)
+        times.append(asyncio.get_running_loop().time())
+    writer.close()
+    return None
+
+
+@pytest.mark.timeout(400)
+async def test_an_idle_instance_sends_nothing_and_then_pages_for_a_failure(tmp_path: Path) -> None:
+    service = Service(tmp_path)
+    async with open_office(tmp_path) as office, an_engine(tmp_path, service, office) as paths:
+        await until(lambda: office.slack.sockets and paths.status_socket.exists(), 120)
+        await until_idle(paths)
+        await asyncio.sleep(2 * DEAD_MAN_MS / 1_000)
+        assert not office.slack.roots
+
+        service.stop()
+
+        await until(lambda: office.pagerduty.alerts, 90)
+        assert "orders" in office.pagerduty.events[0]["payload"]["summary"]

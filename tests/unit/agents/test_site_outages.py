@@ -9,7 +9,7 @@ from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, CallSpec
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, CallSpec, FleetStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     Citation,
@@ -33,8 +33,9 @@ from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.findings import failing_sites, findings_of
 from engine.summary.formatting import describe_losses, headline
 from engine.summary.model import UserImpact
-from engine.symptoms.site_outages import only_site_of
+from engine.symptoms.site_outages import awaits_site_probe, only_site_of
 from engine.telemetry.probe_failures import status_reason
+from engine.telemetry.samples import StatusObservation
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
@@ -359,3 +360,15 @@ def test_the_text_of_an_error_page_alone_restarts_nothing(server):
     suspected = Hypothesis(WIKI, FaultKind.ERRORS, 900, ())
     assert "only the text" in restart_doubt(suspected, server.windows[0], server.now_ms).why
     assert [it.subject for it in server.incidents] == [WIKI]
+
+
+def test_the_incident_of_a_suspended_backend_does_not_wait_for_the_probes_to_time_out(server):
+    server.run(3)
+    window = server.windows[0]
+    now_ms = server.now_ms + 1
+    assert awaits_site_probe(window, {WEB}, now_ms)
+
+    halted = replace(window.status(WEB), halted=True)
+    window.add(StatusObservation(now_ms, FleetStatus((halted,))))
+
+    assert not awaits_site_probe(window, {WEB}, now_ms)
