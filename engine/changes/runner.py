@@ -23,11 +23,13 @@ from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.types import Digest
 
 TICK_S = 1.0
 """How often the runner checks whether a reading is due or a service's processes have changed."""
+IDLE_INTERVAL_S = 11.0
+"""Minimum time between readings in an idle process. A restart or a symptom ends the wait."""
 ROUND_S = 2.0
 """Readings that begin together and end within this time are compared as one."""
 TIME_LIMIT_S = 20.0
@@ -77,6 +79,8 @@ class ChangeRecorder:
         self._list_services, self._clock, self._redact, self._meter = services, clock, redact, meter
         self._services: tuple[ServiceTarget, ...] = ()
         self._reverting: list[str] = []
+        self._exits: dict[str, dict[_ObserverRun, int]] = {}
+        """For each service whose processes have ended, the number of each observer's first reading since."""
         self._readings: tuple[ChangeReadings, ...] = ()
         self._wake, self._compared = asyncio.Event(), asyncio.Event()
         self.report = ChangeReport(at_ms=0)
@@ -97,9 +101,7 @@ class ChangeRecorder:
                 except Exception:
                     # This process also executes fixes and freezes, so a fault here must not end it.
                     log.exception("changes_not_recorded")
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(until_next_tick_s(TICK_S)):
-                        await self._wake.wait()
+                await current_scheduler().wait(self._wake, TICK_S)
         finally:
             measuring.cancel()
             for run in self._runs:
@@ -182,6 +184,11 @@ class ChangeRecorder:
             readings=self._readings,
             unreadable=self._unreadable(),
             compared=self._compared_subjects(),
+            scanned_after_exit=tuple(
+                service
+                for service, wanted in self._exits.items()
+                if all(run.finished >= count for run, count in wanted.items())
+            ),
         )
         if is_changed:
             histories = self._tracker.histories
@@ -195,6 +202,8 @@ class ChangeRecorder:
             )
         if report != self.report or not report.at_ms:
             self.report = replace(report, at_ms=self._clock.unix_ms())
+            if is_changed:  # Further steps of the same deployment may follow.
+                current_scheduler().keep_active()
             self.on_change()
 
     async def _read_after_revert(self, service: str) -> None:
@@ -217,6 +226,8 @@ class ChangeRecorder:
         self._follow_services()
         now_s = asyncio.get_running_loop().time()
         due = [it for it in self._runs if it.task is None and it.due_s <= now_s]
+        if current_scheduler().is_idle:
+            due = [it for it in due if not it.due_s or now_s - it.started_s >= IDLE_INTERVAL_S]
         if due:
             context = CheckContext(
                 now_ms=self._clock.unix_ms(), services=self._services, deep=self.is_deep()
@@ -246,6 +257,13 @@ class ChangeRecorder:
             run.due_s = 0.0
         for service in set(self._services) - set(before):
             self._tracker.note_restart(service.name)
+        wanted = {it: it.started + 1 for it in self._runs if not it.observer.is_of_machine}
+        was_running = {it.name for it in before if it.pids and not it.is_job}
+        self._exits = {
+            it.name: self._exits.get(it.name, wanted)
+            for it in self._services
+            if not it.pids and (it.name in was_running or it.name in self._exits)
+        }
 
     def _compare(self, now_s: float) -> None:
         readings: dict[str, PartsReading] = {}
@@ -273,7 +291,7 @@ class ChangeRecorder:
     async def _measure(self) -> None:
         failure = ""
         while self._meter is not None:
-            await asyncio.sleep(until_next_tick_s(METER_INTERVAL_S))
+            await next_tick(METER_INTERVAL_S)
             if not self.report.at_ms:
                 continue
             context = CheckContext(now_ms=self._clock.unix_ms(), services=self._services)

@@ -26,8 +26,10 @@ from engine.stream.state import ScreenState
 from engine.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
 
 RECORD_INTERVAL_MS = 1_000
+IDLE_RECORD_INTERVAL_MS = 10_000
+"""Interval while nothing is wrong and nobody is looking."""
 MAX_RECENT_RECORDS = 7_200
-"""Number of recent records kept: two hours, about 6 MB."""
+"""Number of recent records kept: at least two hours, about 6 MB."""
 MAX_INCIDENT_RECORDS = 7_200
 """Number of older records kept because an incident was open: another two hours, about 50 incidents."""
 CONTEXT_RECORDS = 30
@@ -59,6 +61,7 @@ CREATE TABLE IF NOT EXISTS beside (
 MAX_INCIDENT_DETAILS = 5_000
 """Maximum number of stored incident details, such as alert names and causes read from log lines."""
 _ALERT, _LINE, _COMMITS, _FELT, _CHANGES = "alert", "line", "commits", "felt", "changes"
+_BEGAN = "began"
 MAX_PROCESS_CHANGES = 10_000
 """Maximum number of stored process and release changes: months of them, in half a megabyte."""
 _encoder = msgspec.msgpack.Encoder()
@@ -75,7 +78,7 @@ class StateHistory:
         """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
         self._path = path
         self._db = open_or_recreate_database(path, _SCHEMA)
-        self._kept_ms = -RECORD_INTERVAL_MS
+        self._kept_ms = -IDLE_RECORD_INTERVAL_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
         """Number of records that could not be stored."""
@@ -86,10 +89,10 @@ class StateHistory:
             )
         }
 
-    def see(self, state: ScreenState, now_ns: int) -> None:
+    def see(self, state: ScreenState, now_ns: int, *, is_idle: bool = False) -> None:
         """Store a snapshot of the UI ``state``, at most once a second, without the ledger's data."""
         now_ms = now_ns // 1_000_000
-        if now_ms - self._kept_ms < RECORD_INTERVAL_MS:
+        if now_ms - self._kept_ms < (IDLE_RECORD_INTERVAL_MS if is_idle else RECORD_INTERVAL_MS):
             return
         self._kept_ms = now_ms
         try:
@@ -158,7 +161,7 @@ class StateHistory:
     def keep_beside(self, by_incident: Mapping[str, OffLedgerDetails]) -> None:
         """Save to the history database the incident details that are not recorded in the ledger.
 
-        These are alert names, causes read from service logs, changes, commits and user impact.
+        These are alert names, causes read from service logs, changes, commits, user impact and start times.
         """
         rows = [
             (key, what, *pair)
@@ -169,6 +172,7 @@ class StateHistory:
                 (_COMMITS, [(_in_json(one), one.service) for one in it.commits]),
                 (_FELT, [] if it.felt is None else [(_in_json(it.felt), it.felt.subject)]),
                 (_CHANGES, [] if it.what_changed is None else [(_in_json(it.what_changed), "")]),
+                (_BEGAN, [(str(it.began_ms), "")] if it.began_ms else []),
             )
             for pair in pairs
         ]
@@ -298,6 +302,8 @@ def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
                     it = replace(it, lines=(*it.lines, (text, about)))
                 elif what == _FELT:
                     it = replace(it, felt=msgspec.json.decode(text, type=UserImpact))
+                elif what == _BEGAN:
+                    it = replace(it, began_ms=msgspec.json.decode(text, type=int))
                 elif what == _CHANGES:
                     it = replace(it, what_changed=msgspec.json.decode(text, type=WhatChanged))
                 else:

@@ -98,7 +98,7 @@ async def opened(
 async def test_the_least_healthy_service_is_shown_first(stage, queries, size) -> None:
     broken = {name: row for name, row in shop().services.items() if name in ("cart", "payments")}
     async with opened(stage, queries, SERVICE, replace(shop(), services=broken), size) as desk:
-        await desk.sees("38%", "─◆", "All 2 connections", "POST /charge", "timeout while waiting")
+        await desk.sees("100%", "─◆", "All 2 connections", "POST /charge", "timeout while waiting")
 
 
 @asynccontextmanager
@@ -320,7 +320,7 @@ async def test_a_fleet_without_drills_is_told_how_to_get_them(stage, queries) ->
 @pytest.mark.parametrize("size", SIZES)
 async def test_the_history_has_figures_for_each_period_and_a_search(stage, queries, size) -> None:
     async with opened(stage, queries, HISTORY, size=size) as desk:
-        await desk.sees("2 incidents, MTTR 2:50 min, availability 99.986%", "SEV1", "Cause of 2")
+        await desk.sees("2 incidents, MTTR 2 min 50 s, availability 99.986%", "SEV1", "Cause of 2")
 
         await desk.press("slash", *"sev3", "enter")
         await desk.sees("1 of 2 incidents", "Cause of 1")

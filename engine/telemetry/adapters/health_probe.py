@@ -20,7 +20,7 @@ from engine.checks.synthetic import expectation
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
-from engine.core.process.ticks import until_next_tick_s
+from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -131,11 +131,13 @@ class CheckRunner:
         place: RotationSlot,
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
+        suspected: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Create a runner for the health checks in ``questions``.
 
         ``place`` is this process's position in the rotation of agents. ``in_question`` returns the
-        names of the services and probes that are part of an open incident.
+        names of the services and probes that are part of an open incident, and ``suspected`` those
+        that should be checked at once.
         """
         at: defaultdict[str, dict[str, list[UrlCheck]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
@@ -149,6 +151,9 @@ class CheckRunner:
         self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
+        self._suspected = suspected
+        self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
+        """Returns the services that real traffic shows to be working at the given Unix time."""
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
@@ -162,16 +167,25 @@ class CheckRunner:
             aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=jar) as session,
             asyncio.TaskGroup() as tasks,
         ):
+            scheduler, late_s = current_scheduler(), 0.0
             while True:
-                named = frozenset(self._in_question())
+                named, suspected = frozenset(self._in_question()), self._suspected()
+                is_idle = scheduler.is_idle
+                # An idle process ticks once in each turn, so a late tick must not fall into the next.
+                wall_ms = self._clock.unix_ms() - (round(1_000 * late_s) if is_idle else 0)
+                served = self.served(self._clock.unix_ms()) if is_idle else frozenset[str]()
                 for address in self._addresses:
-                    effects = address.visits.step(
-                        self._clock.unix_ms(),
-                        self._now_ms(),
-                        urls_under_investigation(address.questions, named),
+                    address.visits.is_served = bool(served) and address.is_covered_by(served)
+                    urgent, doubted = (
+                        urls_under_investigation(address.questions, it) if it else []
+                        for it in (named, suspected)
                     )
+                    effects = address.visits.step(wall_ms, self._now_ms(), urgent, doubted)
                     self._carry_out(effects, address, session, tasks)
-                await asyncio.sleep(until_next_tick_s(TICK_S))
+                can_rest = not (named or suspected) and all(
+                    it.visits.can_rest for it in self._addresses
+                )
+                late_s = await next_tick(TICK_S, IDLE_TICK_S if can_rest else TICK_S)
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
@@ -225,6 +239,11 @@ class _AddressChecks:
         self.open: dict[int, asyncio.Task[None]] = {}
         self.said = CheckResponse(HealthCheckResult.WELL)
         """The latest response."""
+
+    def is_covered_by(self, served: frozenset[str]) -> bool:
+        """Check whether every check here is about a served service, and needs no particular content."""
+        checks = (it for them in self.questions.values() for it in them)
+        return all(it.expect is None and not it.about.isdisjoint(served) for it in checks)
 
 
 def urls_under_investigation(
