@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 const [url, until] = process.argv.slice(2), token = readFileSync(0, "utf8").trim();
 const names = ["at_ms", "swarm", "slo", "drill", "incident", "services", "links", "agents", "timeline", "ledger", "notices", "deploys"];
-const LONG = { slo: ["history"], incident: ["hypotheses", "blast_radius"], deploys: ["hazards", "stacks", "checks", "history"] };
+const LONG = { slo: ["history"], drill: ["offers"], incident: ["hypotheses", "blast_radius"], deploys: ["hazards", "stacks", "checks", "history"] };
 let columns, epoch, seq = -1, state = null, acked = 0;
 
 function unpack(view) {                       // MessagePack: the kinds that the protocol uses

@@ -17,7 +17,7 @@ from engine.stream import (
 from engine.stream.binary import BinaryFrameKind
 from engine.stream.client import COMMANDS_PER_SECOND, MESSAGES_PER_SECOND
 from engine.stream.connection import FIRST_DELAY_S, MAX_DELAY_S
-from engine.stream.sections import COLUMNS, Section
+from engine.stream.sections import COLUMNS, LIST_COLUMNS, LISTS, SINGLES, TABLES, Section
 
 PAGE = " ".join((Path(__file__).parents[3] / "docs/reference/stream.md").read_text().split())
 
@@ -28,6 +28,17 @@ def test_the_columns_of_each_row_are_written_down_in_order(part: str) -> None:
 
     assert row is not None
     assert tuple(re.findall(r"`(\w+)`", row[1])) == COLUMNS[part]
+
+
+def test_the_columns_that_hold_lists_are_written_down() -> None:
+    table = PAGE.partition("| row | list columns |")[2].partition("## ")[0]
+    rows = {frozenset(re.findall(r"`(\w+)`", cell)) for cell in table.split("|")}
+    in_code = {
+        LIST_COLUMNS[kind] & set(COLUMNS[section.name.lower()])
+        for section, kind in (SINGLES | TABLES | LISTS).items()
+    }
+
+    assert rows == in_code
 
 
 @pytest.mark.parametrize("section", Section)
