@@ -12,6 +12,7 @@ HEAD = """\
 
 This page lists every direct check. [Direct checks](../how-to/checks.md) explains how to run the checks and how to ignore a finding.
 A finding is a problem that a check reports. Its severity is informational, warning or critical.
+“If critical” says whether a critical finding opens an incident, and whether it can confirm the root cause of an open one.
 The page is generated from the check definitions: run `python -m tests.hygiene.checks_reference` in the repository to update it.
 """
 
@@ -19,12 +20,7 @@ The page is generated from the check definitions: run `python -m tests.hygiene.c
 def _effect(check: Check) -> str:
     if check.role is CheckRole.SYMPTOM:
         return "opens an incident"
-    cause = "can confirm the root cause"
-    return (
-        f"opens an incident and {cause} of that incident"
-        if check.opens_incident
-        else f"{cause} of an incident that is already open"
-    )
+    return "opens an incident, confirms a cause" if check.opens_incident else "confirms a cause"
 
 
 def _lines() -> Iterator[str]:
@@ -35,9 +31,9 @@ def _lines() -> Iterator[str]:
             yield f"### `{check.id}`\n\n{check.title}. {check.why}\n"
             yield f"- **Condition:** {check.condition}"
             if "critical" in check.condition.lower():
-                yield f"- **Effect:** A critical finding of this check {_effect(check)}."
+                yield f"- **If critical:** {_effect(check)}"
             if check.permission:
-                yield f"- **Permissions:** This check needs {check.permission}."
+                yield f"- **Needs:** {check.permission}"
             yield ""
 
 

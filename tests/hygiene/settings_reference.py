@@ -187,6 +187,23 @@ def _sections(
             yield from _sections(inner, key, file, seen)
 
 
+def _without_repeats(parts: list[str]) -> Iterator[str]:
+    """Replace each table that an earlier section already has with a reference to that section."""
+    first: dict[str, str] = {}
+    file = heading = ""
+    for part in parts:
+        if part.startswith("## "):
+            file = part.removeprefix("## ").lower()
+        elif part.startswith("### "):
+            heading = part.removeprefix("### ")
+        if part in first:
+            yield f"This table has the keys of {first[part]}."
+            continue
+        if part.startswith("| key |"):
+            first[part] = f"{heading} in the {file}"
+        yield part
+
+
 def page_text() -> str:
     """Return the whole page."""
     parts = [HEAD.rstrip()]
@@ -194,7 +211,7 @@ def page_text() -> str:
         struct = types.type_info(root)
         assert isinstance(struct, types.StructType)
         parts += [f"## {file.capitalize()} file", introduction, *_sections(struct, (), file, set())]
-    return "\n\n".join(parts) + "\n"
+    return "\n\n".join(_without_repeats(parts)) + "\n"
 
 
 if __name__ == "__main__":
