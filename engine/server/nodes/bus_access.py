@@ -24,7 +24,7 @@ from engine.consensus.bus.remote import (
 )
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.codec import Malformed
-from engine.core.process.scheduler import next_tick
+from engine.core.process.scheduler import IDLE_TICK_S, next_tick
 from engine.server.nodes.bus_servers import BusServers, free_bus_address
 from engine.server.nodes.enrolment import hosted_at, server_at
 from engine.server.nodes.standby_registry import StandbyRegistry
@@ -93,7 +93,8 @@ async def sync_bus_access(
         if looks % USER_IMPACT_EVERY_POLLS == 0:
             await bus.publish(USER_IMPACT_SUBJECT, b"1" if has_trouble() else b"0")
         looks += 1
-        await next_tick(POLL_INTERVAL_S)
+        # Nodes take these messages as the engine's sign of life, and expect one every 3 s.
+        await next_tick(POLL_INTERVAL_S, POLL_INTERVAL_S if wanted.members else IDLE_TICK_S)
 
 
 def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None:
