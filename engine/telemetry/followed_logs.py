@@ -16,7 +16,9 @@ from engine.telemetry.writers import LogWriterResolver
 
 __all__ = ["FollowedLog", "FollowedLogs", "LineSource"]
 
-BUSY_BYTES = MAX_POLL_BYTES // 4
+BUSY_BYTES_PER_S = MAX_POLL_BYTES // 8
+"""At this rate, the 2 s between the polls of an idle process fill a quarter of a poll."""
+MIN_RATE_SPAN_S = 0.25
 KEEP_SUCCESS_EVERY_S = 60.0
 
 
@@ -62,6 +64,7 @@ class _LogFollower:
         self.source = source
         self.lost = 0
         self.is_busy = False
+        self._polled_s = 0.0
         self._success_kept_s: float | None = None
         self._parts = ContainerLines()
         self._forms = UnparsedLineTracker(
@@ -74,7 +77,8 @@ class _LogFollower:
         """Return the new records and the number of lines that could not be parsed."""
         records, unread = [], 0
         lines = self.log.lines.poll()
-        self.is_busy = sum(map(len, lines)) > BUSY_BYTES
+        span_s, self._polled_s = max(now_s - self._polled_s, MIN_RATE_SPAN_S), now_s
+        self.is_busy = sum(map(len, lines)) > BUSY_BYTES_PER_S * span_s
         for line in self._without_successful_requests(self._parts.whole(lines), now_s):
             record = self._reader.read(line, now_s)
             if record is not None:
@@ -118,7 +122,7 @@ class FollowedLogs:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the last poll of a log returned so much that rare polls might lose lines."""
+        """Whether a log grows so fast that rare polls might lose lines."""
         return any(it.is_busy for it in self._logs)
 
     def poll(self, now_ms: int) -> Iterator[Batch]:

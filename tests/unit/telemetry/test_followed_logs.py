@@ -376,3 +376,14 @@ def test_an_access_line_needs_no_level(tmp_path: Path) -> None:
 
     (state,) = register.states(1_000)
     assert (state.unread, state.setting) == ("", "")
+
+
+@pytest.mark.parametrize(("after_ms", "is_busy"), [(250, True), (2_000, False)])
+def test_a_log_is_busy_by_its_rate_and_not_by_the_size_of_a_poll(
+    tmp_path: Path, after_ms: int, is_busy: bool
+) -> None:
+    followed = _orders_log(tmp_path, f"INFO {'a' * 994}\n" * 50, LogFormat.PLAIN)
+
+    assert list(followed.poll(1_000 + after_ms))
+
+    assert followed.is_busy is is_busy
