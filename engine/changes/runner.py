@@ -56,6 +56,10 @@ class _ObserverRun:
         self.restores: set[str] | None = None
         """The services for which the observer has returned a restorable part. None before its first result."""
 
+    def has_read(self, count: int) -> bool:
+        """Check whether ``count`` readings have ended, and the last did not fail unless all did."""
+        return self.finished >= count and not (self.error and self.restores is not None)
+
 
 class ChangeRecorder:
     """Records the changes on one machine. It is the ``SavedStates`` of that machine."""
@@ -187,7 +191,7 @@ class ChangeRecorder:
             scanned_after_exit=tuple(
                 service
                 for service, wanted in self._exits.items()
-                if all(run.finished >= count for run, count in wanted.items())
+                if all(run.has_read(count) for run, count in wanted.items())
             ),
         )
         if is_changed:

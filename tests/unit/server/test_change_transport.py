@@ -160,6 +160,17 @@ async def test_an_exit_counts_as_scanned_only_after_a_reading_that_began_later(
     await until(lambda: not site.recorder.report.scanned_after_exit)
 
 
+async def test_a_reading_that_failed_does_not_rule_out_a_change_before_an_exit(
+    site: Installation,
+) -> None:
+    site.observer.path.unlink()
+    site.pid = 0
+
+    await until(lambda: site.recorder.report.unreadable)
+
+    assert site.recorder.report.scanned_after_exit == ()
+
+
 async def test_a_restart_triggers_a_reading_and_only_the_engine_gets_the_diff(
     site: Installation,
 ) -> None:
