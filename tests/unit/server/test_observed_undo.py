@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -28,6 +29,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.host_observers import host_observers
 from engine.telemetry.log_redaction import redact_configuration
 from tests.unit.remediation.actions.test_revert_change import interrupt
+from tests.until import until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
 
@@ -228,6 +230,19 @@ async def test_an_undo_restores_exactly_the_earlier_files_for_both_services(mach
     healthy, files = await machine.states(), machine.files()
     CHANGES[name](machine)
     await assert_undone(machine, healthy, files)
+
+
+async def test_a_program_is_still_read_while_its_start_script_has_not_run_it(machine):
+    await machine.states()
+    machine.write("run.sh", "echo $$ > ROOT/$1.pid; read line\n")
+    (pid,) = machine.targets()[0].pids
+    os.kill(pid, signal.SIGKILL)
+    await until(lambda: machine.targets()[0].pids not in ((), (pid,)))
+    before = await machine.states()
+
+    install_program(machine, b"second")
+
+    assert (await machine.states())[WEB] != before[WEB]
 
 
 @pytest.mark.parametrize("name", AFTER_RESTART)

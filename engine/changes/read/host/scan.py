@@ -448,6 +448,9 @@ class ServiceScan:
     def _read_programs(self, checkouts: Sequence[str]) -> None:
         """Read the executables and scripts that belong to no package or release."""
         started = [it if "/" in it else find_program(it) for it, _ in self._started_programs()]
+        if all(is_general_program(it.executable) for it in self._memory.processes):
+            # A start script that has not yet run its program does not show it.
+            started += filter(None, (it.restore.get("program") for it in self._known.values()))
         scripts = [it for it in self._code_paths() if it.endswith(CODE_SUFFIXES)]
         self.programs = list(
             dict.fromkeys(absolute(self._directory, it) for it in (*started, *scripts))
