@@ -93,6 +93,8 @@ class ChangeTracker:
         """The differences that are not recorded yet, because their parts change too often."""
         self._rates: dict[PartKey, ChangeRate] = {}
         self._overfull: set[str] = set()
+        self._undone: set[str] = set()
+        """The paths at which the previous update found the effect of an undo."""
 
     def load(self, histories: Iterable[ServiceHistory], part_of: Callable[[Digest], Part]) -> None:
         """Continue stored histories. ``part_of`` returns the version of a part that has a digest."""
@@ -119,7 +121,9 @@ class ChangeTracker:
         """Compare readings, keyed by observer, with the known parts, and add the result to ``output``.
 
         The changes to the services in ``reverting`` are recorded as Incident Commander's own.
+        A reading takes time, so services that share a file may show its undo one reading apart.
         """
+        held_before = set(self._held)
         for observer, reading in readings.items():
             if reading.is_complete and observer not in self.history(HOST, now_ms).first_read_ms:
                 self.histories[HOST].first_read_ms[observer] = now_ms
@@ -133,11 +137,14 @@ class ChangeTracker:
             for key in reading.removed:
                 self._see_removal(key, observer, now_ms)
             self.read_ms[observer] = now_ms
-        undone = self._paths_of(reverting)
+        earlier, self._undone = self._undone, self._paths_of(reverting)
+        undone = self._undone | earlier if reverting else self._undone
         due: dict[str, list[_Difference]] = {}
         for key, difference in self._held.items():
             rate = self._rates[key]
             is_undone = key[0] in reverting or not undone.isdisjoint(self._paths(key))
+            if reverting and not is_undone and key not in held_before:
+                continue
             if rate.allows(now_ms) or (is_undone and not rate.is_volatile):
                 due.setdefault(key[0], []).append(difference)
         for service, differences in due.items():

@@ -347,6 +347,20 @@ def test_an_undo_of_a_shared_release_is_the_swarms_own_for_every_service(machine
     assert own == {"shop", "worker"}
 
 
+@pytest.mark.parametrize("first", ["shop", "worker"])
+def test_an_undo_during_a_reading_is_ours_for_each_service(machine: Machine, first: str) -> None:
+    for content in "ab":
+        machine.read(file(content), file(content, service="worker"))
+
+    changes = machine.read(file("a", service=first), ours=True)
+    changes += machine.read(file("a"), file("a", service="worker"), ours=True)
+
+    assert sorted((it.record.service, record(it).by) for it in changes) == [
+        ("shop", ChangeInitiator.SWARM),
+        ("worker", ChangeInitiator.SWARM),
+    ]
+
+
 def test_an_untouched_file_that_may_no_longer_be_copied_is_no_change(machine: Machine) -> None:
     machine.read(copied := file("private", changed_ms=5))
     machine.restart()
