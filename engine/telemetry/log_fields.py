@@ -14,7 +14,12 @@ _HIDDEN = frozenset(
     (*LEVELS, *MESSAGES, *STACKS, "ts", "time", "timestamp", "t", "@timestamp", "@t", "asctime")
 ) | {"trace_id", "traceid", "span_id", "spanid", "request_id", "pid", "hostname", "service", "v"}
 """Fields that a log view has as columns, or whose values would keep repeated lines from folding."""
-_SECRET_NAME = re.compile("auth|cookie|credential|key|pass|pwd|secret|session|signature|token")
+_SECRET_NAME = re.compile(
+    "auth|bearer|cookie|credential|jwt|key|pass|pwd|secret|session|signature|token"
+    r"|(?<![a-z])(?:card|cv[cv]|t?otp|iban|ssn)(?:_?(?:code|number))?(?![a-z])"
+)
+KEY_MATERIAL = re.compile(r"\s*[A-Za-z0-9+/]{60,}={0,2}\s*")
+"""A line of a PEM file. Redaction recognizes a key only by its header, which is on another line."""
 _BARE = re.compile(r'[^\s"=]+')
 
 
@@ -49,6 +54,7 @@ def with_fields(text: str, source: str) -> str:
     """
     fields = fields_in(source)
     message = first_text(fields, MESSAGES) if text.startswith("{") else text
+    message = "<secret>" if KEY_MATERIAL.fullmatch(message) else message
     return " ".join((message, *_pairs(fields, message))) if message else text
 
 
@@ -58,7 +64,7 @@ def _pairs(fields: Mapping[str, object], message: str) -> Iterator[str]:
             continue
         if isinstance(value, str) and f"[{value}]" in message:
             continue  # The exception, which the message already ends with.
-        if _SECRET_NAME.search(name):
+        if _SECRET_NAME.search(name) or KEY_MATERIAL.fullmatch(str(value)):
             yield f"{name}=<secret>"
         elif isinstance(value, str) and len(value) > MAX_VALUE_CHARS:
             yield f"{name}=…"  # Redaction would not recognize a secret that is cut in two.

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from engine.stream.queries import LogEntry, LogPage, LogQuery
-from engine.telemetry.log_fields import source_of, with_fields
+from engine.telemetry.log_fields import KEY_MATERIAL, source_of, with_fields
 from engine.telemetry.redaction import redact
 
 MAX_LINES = 300
@@ -20,8 +20,6 @@ _CONTROL = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]|[\x00-\x08\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 )
 _LINE_BREAK = re.compile(r"[\t\n-\r\u2028\u2029]")
-_KEY_MATERIAL = re.compile(r"\s*[A-Za-z0-9+/]{60,}={0,2}\s*")
-"""A line of a PEM file. Redaction recognizes a key only by its header, which is on another line."""
 
 
 @dataclass(slots=True)
@@ -36,9 +34,11 @@ class _Line:
 
     def redacted(self) -> LogEntry:
         if self.entry is None:
-            text = _shortened(with_fields(self.text, self.source)) if self.source else self.text
-            text = redact(_CONTROL.sub("", text))
-            text = "<secret>" if _KEY_MATERIAL.fullmatch(text) else _LINE_BREAK.sub(" ", text)
+            text = _CONTROL.sub("", self.text)
+            text = "<secret>" if KEY_MATERIAL.fullmatch(text) else text
+            if self.source:
+                text = _CONTROL.sub("", _shortened(with_fields(text, self.source)))
+            text = _LINE_BREAK.sub(" ", redact(text))
             text = text.encode(errors="replace").decode()
             self.entry, self.text, self.source = LogEntry(self.at_ms, self.level, text), "", ""
         return self.entry

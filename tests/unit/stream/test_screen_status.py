@@ -168,6 +168,20 @@ def test_a_log_shows_the_fields_of_json_lines_without_secrets():
     assert counter.take() == {("warning", "call failed"): 2}
 
 
+def test_fields_do_not_expose_a_key_or_a_credential():
+    key = "MIIEvQIBADANBgkqhkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQC7VJTUt9Us8cKj"
+    line = (
+        f'{{"level":"info","msg":"{key}","pem":"{key}","jwt":"abc","otp":123456,'
+        '"cardNumber":"4111111111111111","discarded":3}'
+    )
+    logs = LogTails()
+    logs.add("a", "info", read(line.encode(), LogFormat.JSON, "a", 0).body, T)
+    logs.add("a", "info", line, T)
+    assert {it.text for it in logs.page(LogQuery("a")).lines} == {
+        "<secret> pem=<secret> jwt=<secret> otp=<secret> cardnumber=<secret> discarded=3"
+    }
+
+
 def test_only_adjacent_equal_lines_are_folded():
     lines = [LogEntry(at_ms, "info", text) for at_ms, text in enumerate("aaba")]
     assert [(place, it.at_ms, it.text) for place, it in folded(lines)] == [
