@@ -257,8 +257,10 @@ class ReplicaRuntime:
                     self._awake.clear()
                     await scheduler.wait(self._awake, IDLE_TICK_S)
                     # The time passes before any message is processed, so no timeout includes it.
-                    await self._periodic_work(is_idle=True)
-                    ticked_ns = self._clock.monotonic_ns()
+                    # A tick also resets the rate limits, so not every message may cause one.
+                    if self._clock.monotonic_ns() - ticked_ns >= BUSY_TICK_S * 1e9:
+                        await self._periodic_work(is_idle=True)
+                        ticked_ns = self._clock.monotonic_ns()
                     await self._round()
                     continue
                 pause = BUSY_TICK_S if self._replica.busy else IDLE_TICK_S

@@ -19,13 +19,15 @@ from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.ledger.verify import verify_ledger
 from engine.consensus.messages import Checkpoint, OrderedReply, ProposalPacket
-from engine.consensus.runtime import ApplicationState, ReplicaRuntime
+from engine.consensus.runtime import BUSY_TICK_S, ApplicationState, ReplicaRuntime
+from engine.consensus.serving import MAX_RESPONSES_PER_TICK
 from engine.consensus.settings import ConsensusSettings
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import SystemClock
 from engine.core.codec import decode, encode
 from engine.core.io.files import MIN_FREE_BYTES
 from engine.core.process.disk_space import DiskSpaceGuard
+from engine.core.process.scheduler import current_scheduler
 from engine.core.signing import Domain, Verifier
 from engine.core.types import (
     AgentId,
@@ -204,6 +206,22 @@ async def test_agents_answer_followers_only_within_limits(four: Four) -> None:
 
     await until(lambda: announced)
     assert len(announced) < 10
+
+
+async def test_an_idle_replica_keeps_its_limit_on_fetches(four: Four) -> None:
+    await four.submitter().submit(_freeze("x"))
+    await until(lambda: all(it.ready and it.phase == "idle" for it in four.runtimes.values()))
+    agent, announced, loop = four.members.ids[0], list[bytes](), asyncio.get_running_loop()
+    await four.bus.subscribe(f"ledger.{agent}", lambda _, payload: announced.append(payload))
+    current_scheduler().allow_idle(0)
+
+    started_s = loop.time()
+    for _ in range(200):
+        await four.bus.publish("fetch.engine", encode(LedgerFetch(agent, 1, 1)))
+        await asyncio.sleep(0.001)
+
+    ticks = 2 + (loop.time() - started_s) / BUSY_TICK_S
+    assert 0 < len(announced) <= ticks * MAX_RESPONSES_PER_TICK
 
 
 async def test_one_byzantine_replica_cannot_fake_a_confirmation_to_an_author(
