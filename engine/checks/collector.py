@@ -136,6 +136,8 @@ class Collector(ABC):
     """Time between runs while everything is healthy."""
     idle_interval_s: float = 0.0
     """Time between runs while the whole process is idle, if that may be longer."""
+    can_idle: bool = True
+    """False while the collector needs its normal interval to keep up with its input."""
     deep_interval_s: float = 2.0
     """Time between runs while something is wrong."""
     timeout_s: float = 10.0

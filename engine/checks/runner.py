@@ -186,7 +186,7 @@ class CheckScheduler:
     async def _wait_until_due(self, collector: Collector) -> None:
         """Wait for the collector's interval. An idle process rounds it up to its own ticks."""
         scheduler, ended_s = current_scheduler(), self._monotonic_s()
-        if scheduler.is_idle:
+        if scheduler.is_idle and collector.can_idle:
             ticks = math.ceil(max(collector.interval_s, collector.idle_interval_s) / IDLE_TICK_S)
             await scheduler.rest(0.0, ticks * IDLE_TICK_S)
             if scheduler.is_idle:

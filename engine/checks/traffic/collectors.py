@@ -188,6 +188,7 @@ class TrafficCollector(Collector):
             limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
             for log in self._logs.values():
                 self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
+            self.can_idle = not any(it.is_busy for it in self._logs.values())
             if self._counted_bin != context.now_ms // FINE_BIN_MS:
                 self._counted_bin = context.now_ms // FINE_BIN_MS
                 self.site_requests = self._count_by_site(context.now_ms)

@@ -23,7 +23,7 @@ from engine.consensus.messages import ReplicaStatusMessage, Vote, decode_packet
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus
-from engine.core.process.scheduler import next_tick
+from engine.core.process.scheduler import IDLE_TICK_S, next_tick
 from engine.core.signing import Verifier
 from engine.core.types import AgentId, AuthorId, LedgerEntry
 
@@ -264,7 +264,9 @@ class LedgerFollower:
             log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
         seen = self._core.head[0]
         while True:
-            await next_tick(POLL_INTERVAL_S)
+            # The alarms count turns, so a problem is followed at the normal rate.
+            has_problem = self._stalled_turns or self._failing_turns
+            await next_tick(POLL_INTERVAL_S, POLL_INTERVAL_S if has_problem else IDLE_TICK_S)
             self._save()
             self._reattach()
             self._check_progress()

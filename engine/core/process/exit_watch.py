@@ -5,7 +5,8 @@ import os
 from collections.abc import Callable, Collection
 
 MAX_WATCHED = 256
-"""Each watched process takes a file descriptor."""
+"""Limit for all watches together, because each watched process takes a file descriptor."""
+_open: set[int] = set()
 
 
 class ExitWatch:
@@ -20,12 +21,13 @@ class ExitWatch:
         for pid in self._descriptors.keys() - pids:
             self._forget(pid)
         for pid in set(pids) - self._descriptors.keys():
-            if pid <= 1 or len(self._descriptors) >= MAX_WATCHED:
+            if pid <= 1 or len(_open) >= MAX_WATCHED:
                 continue
             try:
                 self._descriptors[pid] = os.pidfd_open(pid)
             except OSError:  # It has exited, or the kernel is older than 5.3.
                 continue
+            _open.add(self._descriptors[pid])
             asyncio.get_running_loop().add_reader(self._descriptors[pid], self._exited, pid)
         return self._descriptors.keys() >= set(pids)
 
@@ -40,4 +42,5 @@ class ExitWatch:
     def _forget(self, pid: int) -> None:
         descriptor = self._descriptors.pop(pid)
         asyncio.get_running_loop().remove_reader(descriptor)
+        _open.discard(descriptor)
         os.close(descriptor)
