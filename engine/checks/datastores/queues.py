@@ -119,6 +119,7 @@ class _Progress:
     last: QueueReading
     moved_ms: int
     was_consumed: bool = False
+    was_refilled: bool = False
     arrivals: int = 0
     usual_pause_ms: int = 0
     pause_learned_ms: int = 0
@@ -129,12 +130,16 @@ class _Progress:
 
     def advance(self, queue: QueueReading, now_ms: int) -> None:
         has_moved = queue.position != self.last.position or queue.length < self.last.length
+        # A worker that is stopped puts its unfinished jobs back, which also changes the oldest one.
+        is_refilled = has_moved and queue.length > self.last.length and not self.was_refilled
+        if is_refilled and self.stall_severity(now_ms) is FindingSeverity.CRITICAL:
+            has_moved, self.was_refilled = False, True
         if has_moved or not self.last.length:
             pause_ms = min(now_ms - self.moved_ms, MAX_USUAL_PAUSE_MS) if self.last.length else 0
             if pause_ms > self.usual_pause_ms or now_ms - self.pause_learned_ms > FORGET_PAUSE_MS:
                 self.usual_pause_ms, self.pause_learned_ms = pause_ms, now_ms
             self.was_consumed |= has_moved and self.last.length > 0
-            self.moved_ms, self.arrivals = now_ms, 0
+            self.moved_ms, self.arrivals, self.was_refilled = now_ms, 0, False
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
         self.arrivals += queue.length > self.last.length

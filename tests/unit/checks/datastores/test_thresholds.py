@@ -203,3 +203,19 @@ def test_one_step_in_the_connections_is_not_extrapolated():
     history = ConnectionHistory()
     for minute, used in enumerate((35, 36, 37, 39, 40, 41, 150, 159)):
         assert not history.findings(STORE, ConnectionUsage(used, 300), (), minute * 60_000)
+
+
+def test_jobs_that_a_stopped_worker_puts_back_do_not_end_a_stall():
+    history = QueueHistory()
+
+    def read(at_s, length, position):
+        queue = QueueReading(
+            name="mail", system="Celery", length=length, position=position, consumers=("worker",)
+        )
+        return worst(history.findings(STORE, [queue], 1_000 * at_s))
+
+    read(0, 0, 0)
+    assert [read(5 * it, it, 1) for it in range(1, 14)][-1] is CRITICAL
+
+    assert read(70, 17, 2) is CRITICAL
+    assert read(75, 18, 3) is INFO
