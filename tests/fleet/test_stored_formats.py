@@ -39,16 +39,21 @@ def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluat
     assert judged["ranking"][0]["service"] == "payments"
 
 
+DEMO_TARGETS = {"format-4": ("2ba7b811", 20215), "format-5": ("45b17108", 24001)}
+"""The undone change and the ended session in each archive's ledger of the demo."""
+
+
 @pytest.mark.parametrize("stored", FORMATS[3:], ids=_name, indirect=True)
 def test_a_stored_ledger_with_changes_and_guarded_actions_replays(stored: Path) -> None:
+    change, session = DEMO_TARGETS[stored.name]
     ledger, genesis = str(stored / "demo/ledger.sqlite"), str(stored / "demo/genesis.json")
 
     proof = run(stored, "verify", "--trust", genesis, ledger)
     story = run(stored, "console", "--plain", "--replay", ledger)
 
     assert "3 incidents, 3 certificates, each signed by a quorum" in proof
-    assert "revert change 2ba7b811 of cart" in story
-    assert "end session 20215 of postgres" in story
+    assert f"revert change {change} of cart" in story
+    assert f"end session {session} of postgres" in story
     assert "closed        shop/checkout#3: resolved" in story
 
 

@@ -26,7 +26,7 @@ PINNED = [
     (5, "e8ff368ce550878f7fab3f97"),
     (5, "420313c8d0b9c957092127ec"),
 ]
-"""Format and digest prefix of each catalogue. Never edit a row. Formats 1 to 4 are closed."""
+"""Format and digest prefix of each catalogue. Never edit a row. Formats 1 to 5 are closed."""
 
 
 def test_no_catalogue_changes_its_digest() -> None:
