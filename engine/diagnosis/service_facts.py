@@ -59,6 +59,9 @@ def facts_of(
     )
     stuck = {it for it in names if growing_queue(window, it, now_ms)}
     stuck |= services_blocking_users(window, now_ms)
+    # A service that nobody is known to call is in no incident's scope, so its waiting caller stands in.
+    unlisted = {it for it in stuck if not manifest.callers_of(it)}
+    stuck |= {it for it in names if not unlisted.isdisjoint(window.waits_for(it))}
     facts: dict[str, ServiceFacts] = {}
     for name in names:
         inside = internal_state(window, name, now_ms, None if cut_off is None else name in cut_off)
