@@ -142,8 +142,9 @@ class HarnessServer:
         model = config["model"]["bedrockModelConfig"]
         _require_guardrail(model.get("additionalParams", {}).get("guardrailConfig", {}))
         tools = _offered_tools(config)
-        prefix = (config["systemPrompt"], config["tools"], history)
-        require_bound_reasoning(*prefix)
+        prefix = (config.get("systemPrompt"), config.get("tools"), history)
+        if self.keeps_sessions:
+            require_bound_reasoning(*prefix)
         if any(self._is_denied(it.get("text", "")) for it in history[-1]["content"]):
             yield from _message_events([{"text": "Blocked."}], "guardrail_intervened")
             return

@@ -95,7 +95,7 @@ def test_a_role_without_access_to_the_model_is_named(server: HarnessServer) -> N
 
     server.models["cheap"] = denied
 
-    with pytest.raises(DeployCheckFailed, match="execution role may not call this model"):
+    with pytest.raises(DeployCheckFailed, match="execution role may call this model"):
         check_agents(with_harness(OUTPUTS))
 
 

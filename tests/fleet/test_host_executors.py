@@ -191,7 +191,7 @@ async def test_a_killed_program_is_restarted_once_for_each_key(machine: Machine)
     os.kill(killed.pid, signal.SIGKILL)
     await until(lambda: not Path(f"/proc/{killed.pid}").exists())
     gone = await machine.live(PRICING)
-    assert (gone.alive, gone.generation, gone.exit) == (False, killed, "signal")
+    assert (gone.alive, gone.generation, gone.exit) == (False, killed, "signal 9")
 
     action = RestartService(PRICING, killed)
     report = await machine.executor.perform(key(1), action)

@@ -17,6 +17,7 @@ IDLE_TICK_S = 2.0
 """Half the time after which an agent regards a service's status as stale."""
 ACTIVE_FOR_S = 30.0
 """How long an event keeps the process active. Many rules wait for a symptom to last."""
+MIN_INTERVAL_S = 0.001
 _EARLY_S = 1e-4
 """A timer may fire this much before its tick, which must not count as the next one."""
 
@@ -51,6 +52,7 @@ class Scheduler:
     def call_at_tick(self, interval_s: float, callback: Callback) -> float:
         """Call ``callback`` once at the next multiple of ``interval_s``, and return that time."""
         loop = asyncio.get_running_loop()
+        interval_s = max(interval_s, MIN_INTERVAL_S)
         due_s = round((math.floor((loop.time() + _EARLY_S) / interval_s) + 1) * interval_s, 6)
         if due_s not in self._due:
             self._due[due_s] = {}

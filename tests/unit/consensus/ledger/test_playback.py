@@ -85,7 +85,8 @@ def test_messages_come_from_the_trace_and_name_their_sender(tmp_path: Path) -> N
 
     recording = read_recording(ledger)
 
-    assert list(recording.messages) == messages()
+    # Accepted heartbeats are shown live, but not stored.
+    assert list(recording.messages) == [it for it in messages() if it.kind != "status"]
     assert len(recording.missing) == 1
 
 
