@@ -9,8 +9,6 @@ from engine.stream.state import Health, IncidentRow, ScreenState, ServiceRow, Si
 
 WARN_SHARE = 0.02
 """The share of failed requests from which a service is no longer healthy."""
-MIN_FAILURES_PER_S = 0.25
-"""One failed request of a quiet service has a large share, but stays below this rate."""
 REQUESTS_FAIL, PROBES_FAIL = "requests fail", "user probe fails"
 
 
@@ -62,9 +60,7 @@ def _problems(state: ScreenState) -> Iterator[tuple[str, str]]:
         yield name, outage_note([it for it in down if name in it.failing_services])
     yield from ((name, incident_note(it, name)) for it in incidents for name in it.services or ())
     yield from (
-        (it.name, REQUESTS_FAIL)
-        for it in state.services.values()
-        if it.errors >= WARN_SHARE and it.rate * it.errors >= MIN_FAILURES_PER_S
+        (it.name, REQUESTS_FAIL) for it in state.services.values() if it.errors >= WARN_SHARE
     )
     yield from ((name, PROBES_FAIL) for name in _failing_probes(state))
 

@@ -51,9 +51,7 @@ PROBE = LinkRow("users", "db", 0, 1.0, 0, health=Health.BROKEN)
     [
         ({"incident": INCIDENT}, "cause of incident #3"),
         ({"beside": {"x": replace(INCIDENT, cause_status="suspected")}}, "suspect of incident #3"),
-        ({"services": {"db": replace(DB, rate=0.3, errors=1.0)}}, "requests fail"),
-        ({"services": {"db": replace(DB, rate=0.1, errors=1.0)}}, ""),
-        ({"services": {"db": replace(DB, rate=2.0, errors=0.05)}}, ""),
+        ({"services": {"db": replace(DB, rate=0.1, errors=1.0)}}, "requests fail"),
         ({"links": {"users>db": PROBE}}, "user probe fails"),
         ({"incident": replace(INCIDENT, closed_ms=T)}, ""),
         ({"incident": replace(INCIDENT, status="claimed")}, ""),
