@@ -130,6 +130,12 @@ def is_rotated_log(path: str) -> bool:
     return is_rotated and _PROTECTED.search(path.lower()) is None
 
 
+def is_protected_log(path: str) -> bool:
+    """Check whether a path, relative to a named directory, names a log such as an audit log."""
+    is_log = path.endswith(".log") or _ROTATED.fullmatch(posixpath.basename(path)) is not None
+    return is_log and _PROTECTED.search(path.lower()) is not None
+
+
 def is_data(start: bytes) -> bool:
     """Check whether a file that begins with these bytes is a database's file or dump."""
     return start.startswith(_DATA_SIGNATURES) or _DUMP_HEADER.search(start) is not None

@@ -141,8 +141,9 @@ class CleanupFinder:
         )
         named = (
             it
-            for _, it in _walk([it for it in allowed.named if not _is_in_store(it)], mount)
+            for root, it in _walk([it for it in allowed.named if not _is_in_store(it)], mount)
             if it.modified_ns < before_ns
+            and not cleanup.is_protected_log(it.path.removeprefix(root))
             and not _may_be_current(it, context.now_ms)
             and _is_free(it)
         )

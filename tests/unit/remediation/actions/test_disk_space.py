@@ -141,6 +141,12 @@ def test_only_the_oldest_needed_files_are_deleted_and_recorded(disk):
     assert [path for path, _ in deleted] == [str(it) for it in files[:4]]
 
 
+def test_a_named_directory_keeps_its_audit_logs(disk):
+    for name in ("audit.log.1", "auth/web.log.2", "a.bin", "b.bin"):
+        write(disk.root / "cache" / name, 30)
+    assert sorted(disk.listed()) == ["cache/a.bin", "cache/b.bin"]
+
+
 def test_links_open_files_and_disguised_data_are_never_listed(disk):
     log, outside = disk.root / "log", write(disk.root / "data/real.log.1", 30)
     wanted = rotated(disk, 2)
