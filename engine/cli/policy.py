@@ -137,13 +137,8 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _omitted_risks(file: Path) -> list[RiskLevel]:
-    """Return the risk levels for which the policy ``file`` sets no automation mode.
-
-    Return an empty list if ``file`` is a full settings file rather than a policy file.
-    """
+    """Return the risk levels for which a policy file or a settings file sets no automation mode."""
     tables = read_toml(file)
-    if tables.keys() & {"fleet", "service"}:
-        return []
     return [it for it in RiskLevel if it not in tables.get("automation", {})]
 
 

@@ -212,6 +212,15 @@ def test_omitted_settings_that_loosen_the_policy_are_reported_and_confirmed_at_a
         _confirm_looser_defaults(DRY_RUN_RULES, read_rules(file), _omitted_risks(file))
 
 
+def test_a_settings_file_without_automation_gets_the_same_warning(tmp_path, capsys):
+    file = tmp_path / "settings.toml"
+    file.write_text("[fleet]\nname = 'shop'\n")
+
+    _confirm_looser_defaults(DRY_RUN_RULES, DRILL_RULES, _omitted_risks(file))
+
+    assert "does not set automation.low" in capsys.readouterr().out
+
+
 def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.main(["policy", "set"]) == 2
     assert "Example: policy set policy.toml" in capsys.readouterr().err
