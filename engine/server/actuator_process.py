@@ -205,6 +205,7 @@ async def _serve_bus(
             recording = tasks.create_task(
                 evidence.run(bus, ACTUATOR, submitter, lambda: actuator.records_evidence)
             )
+            changes.current_fleet = lambda: actuator.fleet
             delivering = tasks.create_task(changes.run(bus, ACTUATOR))
             following = tasks.create_task(_follow_stored_epochs(paths, submitter))
             config = partial(config_of, actuator)

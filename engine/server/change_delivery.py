@@ -4,6 +4,7 @@ Agents may not subscribe to these subjects, so they never receive a diff.
 """
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -11,10 +12,11 @@ import msgspec
 
 from engine.changes.machine.subjects import HOST
 from engine.changes.model import Change
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import digest_of, encode
 from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.core.types import Digest
+from engine.core.types import Digest, Policy
 from engine.stream.queries import Diagnostics, QueryFailed
 
 if TYPE_CHECKING:
@@ -57,7 +59,14 @@ class ChangeSender:
         self.node = node
         self.recorder: ChangeRecorder | None = None
         """Set while the machine's changes are recorded."""
+        self.current_fleet: Callable[[], Manifest | None] = lambda: None
+        """Returns the fleet with its newest automation modes, whose change restarts no recorder."""
         self._listing = asyncio.Lock()
+
+    def trusted(self) -> set[str]:
+        """Return the services whose own automation modes allow a fix, whatever the policy is."""
+        services = fleet.service if (fleet := self.current_fleet()) else ()
+        return {it.name for it in services if set(it.may.values()) - {Policy.OBSERVE}}
 
     async def inventory(self, service: str) -> Diagnostics:
         """Return the answer to an ``InventoryQuery``.

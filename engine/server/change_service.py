@@ -2,7 +2,7 @@
 
 import asyncio
 import shutil
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Callable, Collection, Iterator, Mapping
 from contextlib import asynccontextmanager, closing
 from functools import partial
 
@@ -36,12 +36,13 @@ def machine_observers(
     bindings: Mapping[str, LocalBinding],
     paths: DataPaths,
     revision_of: Callable[[str], str] | None = None,
+    trusted: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Observer]:
     """Create the observers of the services that run on this machine, without reading anything."""
     yield from host_observers(settings.changes, bindings, paths.saved_states)
     if settings.changes.discover:
         yield SchemaObserver(settings.checks.datastore, paths.credentials)
-    yield from container_observers(bindings, paths, revision_of)
+    yield from container_observers(bindings, paths, revision_of, trusted)
     yield from kubernetes_observers(bindings)
 
 
@@ -72,9 +73,8 @@ async def run_changes(
         return
     sender = sender or ChangeSender()
     services = partial(service_targets, manifest_of(paths, fleet), settings, processes_of)
-    observers = list(
-        machine_observers(settings, on_this_machine(settings.resources), paths, revision_of)
-    )
+    bindings = on_this_machine(settings.resources)
+    observers = list(machine_observers(settings, bindings, paths, revision_of, sender.trusted))
     stored = StoredTracker(paths.saved_states, settings.changes, redact_configuration, sender.node)
     with closing(stored):
         stored.keep_only([it.name for it in services()])

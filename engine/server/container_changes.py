@@ -1,7 +1,7 @@
 """Creates the observer of the services that run in Docker containers."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from engine.changes.observer import Observer
 from engine.config.loader import settings_of
@@ -26,10 +26,11 @@ def container_observers(
     bindings: Mapping[str, LocalBinding],
     paths: DataPaths,
     revision_of: Callable[[str], str] | None,
+    trusted: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Observer]:
     """Create the observer of containers, if any service runs in one."""
     if containers := container_bindings(bindings):
-        yield ContainerObserver(containers, revision_of, _TagPermission(paths))
+        yield ContainerObserver(containers, revision_of, _TagPermission(paths), trusted)
 
 
 class _TagPermission:

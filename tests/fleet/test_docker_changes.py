@@ -9,11 +9,13 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from engine.changes.observer import Part
 from engine.changes.undo_risks import undo_risks
 from engine.checks.collector import CheckContext
-from engine.core.types import ChangeKind
+from engine.consensus.cluster.fleet_manifest import ServiceSpec
+from engine.core.types import ChangeKind, Policy
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
@@ -21,6 +23,8 @@ from engine.remediation.orchestrators.docker.observer import ContainerObserver
 from engine.remediation.orchestrators.docker.restorer import ContainerRestorer
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.server.change_delivery import ChangeSender
+from tests.cluster_harness import MANIFEST
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,
@@ -240,6 +244,21 @@ def test_a_deleted_volume_is_not_replaced_by_an_empty_one(plain: Site) -> None:
 
     with pytest.raises(ActionRefusedError, match="the volume old of the earlier version"):
         plain.restore(plain.changes(good))
+
+
+def test_trusting_one_service_keeps_its_image_although_the_policy_only_observes(plain):
+    sender, binding = ChangeSender(), {"trusted": Docker("web")}
+    plain.observer = ContainerObserver(binding, None, lambda: False, sender.trusted)
+    run_web(plain, "--network=none", "shop/web:1.0")
+
+    def is_kept(mode):
+        spec = ServiceSpec("trusted", "http", "1.0", may={"*": mode})
+        sender.current_fleet = lambda: replace(MANIFEST, service=(spec,))
+        plain.read()
+        return bool(plain.machine.run("docker", "images", "-q", f"{KEPT_REPOSITORY}/trusted"))
+
+    assert not is_kept(Policy.OBSERVE)
+    assert is_kept(Policy.ASK)
 
 
 def test_only_the_newest_images_stay_tagged(plain: Site) -> None:

@@ -1,7 +1,7 @@
 """The observer of containers: their image, variables, definition and mounted configuration files."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -62,15 +62,17 @@ class ContainerObserver(Observer):
         bindings: Mapping[str, Docker | Compose],
         revision_of: Callable[[str], str] | None = None,
         may_tag: Callable[[], bool] = lambda: True,
+        trusted: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """Create the observer. It tags live images whenever ``may_tag`` returns True.
 
+        The images of the ``trusted`` services, whose own modes allow fixes, are always tagged.
         A service's containers are inspected only after ``revision_of`` the service has changed.
         Without that function, they are inspected on each reading.
         """
         self._bindings = bindings
         self._revision_of = revision_of
-        self._may_tag = may_tag
+        self._may_tag, self._trusted = may_tag, trusted
         self._reader = FileReader()
         self._files = {it: MountedFiles(it, self._reader) for it in bindings}
         self._revisions: dict[str, str] = {}
@@ -172,8 +174,8 @@ class ContainerObserver(Observer):
             for service, it in self._readings.items()
             if it.live_image and it.live_image != self._tagged.get(service)
         }
-        if not new or not self._may_tag():
-            return
+        if new and not self._may_tag():
+            new = {service: it for service, it in new.items() if service in self._trusted()}
         for service, image in new.items():
             self._tagged[service] = image
             self._untagged.pop(service, None)
