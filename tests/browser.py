@@ -75,5 +75,7 @@ async def post_from_another_site(phone: Page, other_url: str) -> int:
     async with other.expect_response(url) as response:
         await other.get_by_role("button").click()
     status = (await response.value).status
+    # A page that is closed in the middle of a navigation may never close, and there is no timeout.
+    await other.wait_for_url(url)
     await other.close()
     return status
