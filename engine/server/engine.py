@@ -45,7 +45,6 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
-from engine.core.idle_schedule import IdleSchedule
 from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import first_certificate, own_certificate, read_pem
@@ -139,6 +138,8 @@ if TYPE_CHECKING:
 
 SHOW_EVERY_S = 0.1
 """Interval between UI states. The hub sends nothing if nothing has changed."""
+UNWATCHED_STATE_EVERY_S = 1.0
+"""The same for an active engine without a UI client, an open incident or a recent ledger entry."""
 IDLE_STATE_EVERY_S = 4.0
 """Interval between states, and between reports to the notifier, while the engine is idle."""
 BUSY_AFTER_ENTRY_MS = 5_000
@@ -264,7 +265,9 @@ class Engine:
         self._own_eyes = EngineHostReporter(paths, lambda: self._council.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
-        self._showing, self._notifying = IdleSchedule(), IdleSchedule()
+        self._showing, self._notifying = asyncio.Event(), asyncio.Event()
+        """Wake the loops for the UI and the notifier after a ledger entry."""
+        self._busy_until_ns = 0
         self._attention = PlanningSchedule()
         """Recognizes the signs of trouble that also make the agents active."""
         self._listen = listen
@@ -404,14 +407,21 @@ class Engine:
                 self._screen.logs.forget(name)
                 self._incident_logs.recent.forget(name)
         self._snapshots.settle()
-        for schedule in (self._showing, self._notifying):
-            schedule.wake(self._clock.monotonic_ns() // 1_000_000, BUSY_AFTER_ENTRY_MS)
+        self._busy_until_ns = self._clock.monotonic_ns() + BUSY_AFTER_ENTRY_MS * 1_000_000
+        self._showing.set()
+        self._notifying.set()
         current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
 
-    def _can_skip(self, schedule: IdleSchedule) -> bool:
-        """Check whether a loop may skip its work, because no incident is open and it is not due."""
-        now_ms = self._clock.monotonic_ns() // 1_000_000
-        return not self._council.open_incidents and not schedule.take_turn(now_ms)
+    async def _pause(
+        self, entry: asyncio.Event, busy_s: float, *, is_watched: bool = False
+    ) -> None:
+        """Wait ``busy_s`` while something happens, and otherwise for ``entry`` or a slower tick."""
+        is_busy = self._council.open_incidents or self._clock.monotonic_ns() < self._busy_until_ns
+        if is_watched or is_busy:
+            await asyncio.sleep(busy_s)
+            entry.clear()
+        else:
+            await current_scheduler().wait(entry, UNWATCHED_STATE_EVERY_S, IDLE_STATE_EVERY_S)
 
     def _fold(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
         fleet = self._council.manifest
@@ -631,9 +641,6 @@ class Engine:
         while True:
             if hub.connections or self._council.open_incidents:
                 scheduler.keep_active(IDLE_STATE_EVERY_S)
-            elif self._can_skip(self._showing):
-                await next_tick(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)
-                continue
             self._shown = self._projection.state(
                 self._clock.unix_ms(),
                 processes=self._supervisor.states,
@@ -662,7 +669,7 @@ class Engine:
             quoting = self._evidence.in_state(self._incident_logs.in_state(self._shown))
             hub.publish(self._screen.with_briefs(quoting, self._change_views.recent))
             self._sightings.see(self._shown, self._clock.monotonic_ns(), is_idle=scheduler.is_idle)
-            await scheduler.rest(SHOW_EVERY_S, IDLE_STATE_EVERY_S)
+            await self._pause(self._showing, SHOW_EVERY_S, is_watched=bool(hub.connections))
 
     def _ledger_notices(self) -> list[str]:
         fault = self._follower.fault
@@ -772,9 +779,6 @@ class Engine:
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         crashes = RepeatedCrashes()
         while True:
-            if self._can_skip(self._notifying):
-                await next_tick(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)
-                continue
             if self._projection.story.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
                 continue
@@ -832,4 +836,4 @@ class Engine:
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                 )
             )
-            await current_scheduler().rest(POLL_INTERVAL_S, IDLE_STATE_EVERY_S)
+            await self._pause(self._notifying, POLL_INTERVAL_S)
