@@ -13,7 +13,7 @@ from engine.llm.investigation.report_checks import (
     check_report,
     displayable,
 )
-from engine.llm.investigation.transcript import CallResponse, ParsedCall, Transcript
+from engine.llm.investigation.transcript import CALL_FAILED, CallResponse, ParsedCall, Transcript
 from engine.llm.model import short_name
 from engine.llm.prompt import sanitize_text
 from engine.llm.toolbox import Toolbox
@@ -96,6 +96,7 @@ class Conversation:
                     responses.append(await self._read(call))
                 else:
                     accepted, response = self._check(call, seen)
+                    self._transcript.keep_report(call, response.instruction)
                     responses.append(response)
             self._transcript.add(message, responses)
             if accepted is not None:
@@ -129,7 +130,7 @@ class Conversation:
                 result_id, text = await self._call(call)
                 if result_id:
                     return displayable(f"{call.text[:MAX_STEP_CHARACTERS]}: {_body(text)}")
-                responses.append(CallResponse("The call failed.", text))
+                responses.append(CallResponse(CALL_FAILED, text))
             self._transcript.add(message, responses)
         return ""
 
@@ -171,7 +172,7 @@ class Conversation:
             return CallResponse(f"Not called: {why}.")
         result_id, text = await self._call(call)
         if not result_id:
-            return CallResponse("The call failed.", text)
+            return CallResponse(CALL_FAILED, text)
         self._results[result_id] = CitableResult(call.text, text)
         return CallResponse(f"Result {result_id}:", text)
 

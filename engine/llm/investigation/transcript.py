@@ -31,11 +31,14 @@ MIN_RESULT_CHARACTERS = 1_000
 """Results are not shortened below this length to fit a model's context."""
 MAX_EARLIER_CHARACTERS = 40_000
 """Maximum total length of the results that the fallback model takes over."""
+MAX_REPORT_CHARACTERS = 4_000
+"""Maximum length of the report in a shortened conversation, which is about 1,000 tokens."""
 ACKNOWLEDGEMENT = "I have the results."
 """Stands for the model between tool results and an instruction.
 
 Mistral's and Meta's models reject a user's text directly after tool results.
 """
+CALL_FAILED = "The call failed."
 _IDENTIFIER = re.compile(r"[A-Za-z0-9_-]{1,64}")
 """The tool names and call ids that every provider accepts."""
 
@@ -79,6 +82,8 @@ class Transcript:
         self._call_ids: set[str] = set()
         self._instructions: dict[int, list[str]] = {}
         """Later instructions, by the number of exchanges before them."""
+        self._last_report = self._earlier_report = ""
+        """The newest report with its verdict, and the one with which this conversation began."""
 
     def parse(self, message: AssistantMessage) -> tuple[AssistantMessage, list[ParsedCall]]:
         """Return ``message`` in a form that a provider accepts back, and its decoded calls."""
@@ -106,6 +111,11 @@ class Transcript:
         """Add a parsed message of the model, and the responses to its calls."""
         self._exchanges.append((message, responses))
 
+    def keep_report(self, call: ParsedCall, verdict: str) -> None:
+        """Remember a report for ``shorten``, because later instructions refer to it."""
+        report = self._data(call.text, MAX_REPORT_CHARACTERS)
+        self._last_report = _joined("Your last report:", report, self._data(verdict))
+
     def instruct(self, instruction: str) -> None:
         """Add an instruction to the next turn."""
         self._instructions.setdefault(len(self._exchanges), []).append(instruction)
@@ -113,18 +123,20 @@ class Transcript:
     def shorten(self) -> bool:
         """Begin a new conversation with the task, the results at half their length and the newest instructions.
 
-        Return False if the results are already as short as is useful.
+        It also gets the last report. Return False if the results are already as short as is useful.
         """
         results = list(self._earlier)
         for message, responses in self._exchanges:
             pairs = zip(message.calls, responses, strict=False)
             results += (
-                CitableResult(f"{a.name} {a.arguments}", b.data) for a, b in pairs if b.data
+                CitableResult(f"{a.name} {a.arguments}", b.data)
+                for a, b in pairs
+                if b.data and b.instruction != CALL_FAILED
             )
         longest = max((len(it.text) for it in results), default=0)
         self._result_characters = min(longest, self._result_characters) // 2
         self._instructions = {0: self._instructions.get(len(self._exchanges), [])}
-        self._earlier, self._exchanges = results, []
+        self._earlier, self._earlier_report, self._exchanges = results, self._last_report, []
         return self._result_characters >= MIN_RESULT_CHARACTERS
 
     def messages(self) -> tuple[ChatMessage, ...]:
@@ -151,7 +163,7 @@ class Transcript:
         limit = min(self._result_characters, MAX_EARLIER_CHARACTERS // len(self._earlier))
         results = (self._data(f"{it.call}\n{it.text}", limit) for it in self._earlier)
         lead = "These calls have already been made, and you can cite their results:"
-        return _joined(self._task, lead, *results)
+        return _joined(self._task, lead, *results, self._earlier_report)
 
     def _data(self, text: str, limit: int = 0) -> str:
         limit = limit or self._result_characters

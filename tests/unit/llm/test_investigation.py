@@ -477,6 +477,29 @@ async def test_a_new_conversation_gets_results_that_fit_the_model_s_context(site
     assert site.called == ["overview", "metrics"]
 
 
+@pytest.mark.parametrize(
+    ("quote", "verdict"), [(DISK, "Accepted."), ("an invented line", "is not an exact passage")]
+)
+async def test_a_new_conversation_gets_the_last_report_and_its_verdict(
+    site: Site, quote: str, verdict: str
+) -> None:
+    site.padding, site.may_propose = "empty\n" * 2_000, True
+    calls = [OVERVIEW, Call("metrics"), Call("metrics", {"service": 7})]
+    steps, openings = script(calls, report(evidence=[cite(quote)])), list[str]()
+
+    def model(seen: Seen) -> Sequence[Call] | str:
+        openings.append(seen.texts[0])
+        if len(openings) in (3, 4):
+            raise HttpError(400, "prompt is too long: 5000 tokens > 4096 maximum")
+        return steps(seen) if len(openings) < 3 else "none"
+
+    await site.run(model)
+
+    assert "Free space on the disk of db." in openings[4]
+    assert verdict in openings[4]
+    assert "invalid service" not in openings[4]
+
+
 async def test_a_model_without_tool_support_gets_a_clear_error(site: Site) -> None:
     def model(_: Seen) -> str:
         raise HttpError(400, "This model does not support tools")
