@@ -1,6 +1,7 @@
 """The form in which commands, notifications, UI clients and JSON output present a change. No I/O."""
 
 import re
+from collections import Counter
 
 import msgspec
 from msgspec.structs import replace
@@ -8,6 +9,8 @@ from msgspec.structs import replace
 PENDING = "pending"
 """The ``verdict`` of a change that the agents have not judged yet."""
 MAX_PATH_CHARS = 44
+MAX_KEPT_PARTS = 16
+"""A path stays whole if this many of its last parts do not distinguish it. This limits the work."""
 _PATH = re.compile(r"(?<!\S)(?:/[^\s/]+){3,}")
 SHORT_ID_CHARS = 8
 UNHEALTHY_CHECK = "change.unhealthy"
@@ -158,14 +161,20 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
 def with_short_paths(text: str, max_chars: int = MAX_PATH_CHARS) -> str:
     """Drop the first directories of each path in ``text`` that is longer than ``max_chars``.
 
-    The file and its directory are always kept, as in ``…/cart/current``.
+    The file and its directory are always kept, as in ``…/cart/current``, and so is what
+    distinguishes a path from the others in ``text``.
     """
+    tails = {path: _tails(path) for path in _PATH.findall(text)}
+    uses = Counter(tail for found in tails.values() for tail in found)
 
     def shortened(found: re.Match[str]) -> str:
-        parts = found[0].split("/")[1:]
-        tails = (f"…/{'/'.join(parts[first:])}" for first in range(1, len(parts) - 2))
-        shortest = f"…/{'/'.join(parts[-2:])}"
-        fitting = (it for it in (found[0], *tails) if len(it) <= max_chars)
-        return next(fitting, shortest)
+        forms = [found[0], *(it for it in tails[found[0]] if uses[it] == 1)]
+        return next((it for it in forms if len(it) <= max_chars), forms[-1])
 
     return _PATH.sub(shortened, text)
+
+
+def _tails(path: str) -> list[str]:
+    """Return the shortened forms of ``path``, the longest first."""
+    parts = path.split("/")[2:][-MAX_KEPT_PARTS:]
+    return [f"…/{'/'.join(parts[first:])}" for first in range(len(parts) - 1)]

@@ -137,10 +137,11 @@ def incident_brief(
 def _diff(summary: IncidentSummary) -> tuple[str, ...]:
     blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
     # The excerpt cuts a long line at its end, where a link's target differs.
+    whole = blamed[0].diff.splitlines() if blamed else []
+    shortened = with_short_paths("\n".join(it[1:] for it in whole), 0).split("\n")
     lines = (
-        it[0] + with_short_paths(it[1:], 0) if len(it) > MAX_EXCERPT_LINE_CHARS else it
-        for change in blamed[:1]
-        for it in change.diff.splitlines()
+        it[0] + short if len(it) > MAX_EXCERPT_LINE_CHARS else it
+        for it, short in zip(whole, shortened, strict=False)
     )
     return tuple(diff_excerpt("\n".join(lines)).splitlines())
 

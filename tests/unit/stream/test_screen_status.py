@@ -1,5 +1,7 @@
 """The statuses and texts that all screens derive with the same functions."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
@@ -7,9 +9,10 @@ from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
 from controlroom.shared.incidents import DisplayedIncident
 from engine.incidents.postmortem.impact import incident_start_ms
+from engine.incidents.views.briefs import _diff
 from engine.incidents.views.log_tail import LogTails
 from engine.stream.briefs import IncidentBrief
-from engine.stream.changes import with_short_paths
+from engine.stream.changes import ShownChange, WhatChanged, with_short_paths
 from engine.stream.incident_status import duration_label, fleet_notices, incident_trend
 from engine.stream.log_repeats import folded
 from engine.stream.mutes import labelled_mute
@@ -189,3 +192,16 @@ def test_only_adjacent_equal_lines_are_folded():
         (2, 2, "b"),
         (3, 3, "a"),
     ]
+
+
+def test_different_paths_stay_different():
+    text = "changed from /opt/shop/1.0/bin/shop to /opt/shop/1.1/bin/shop"
+    assert with_short_paths(text, 0) == "changed from …/1.0/bin/shop to …/1.1/bin/shop"
+
+
+def test_long_lines_of_a_diff_keep_the_directory_that_changed():
+    root = "/directory" * 12
+    diff = f"-{root}/1.0/bin/shop\n+{root}/1.1/bin/shop\n+/etc/shop/conf.d/a"
+    change = ShownChange(id="a", service="db", kind="config", at_ms=T, diff=diff)
+    summary = SimpleNamespace(what_changed=WhatChanged(blamed=(change,)))
+    assert _diff(summary) == ("-…/1.0/bin/shop", "+…/1.1/bin/shop", "+/etc/shop/conf.d/a")
