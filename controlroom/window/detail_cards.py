@@ -37,6 +37,7 @@ from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
 from engine.stream.changes import with_short_paths
 from engine.stream.labels import author_label, event_label, phase_label
+from engine.stream.service_status import service_traffic
 from engine.stream.state import IncidentRow, LinkRow, ScreenState, ServiceRow
 from engine.stream.system_map import site_figures, status_of
 
@@ -137,11 +138,11 @@ def _service(name: str, state: ScreenState) -> Card | None:
     row = state.services.get(name)
     if row is None:
         return None
-    status = HEALTH[row.health]
+    status, traffic = HEALTH[row.health], service_traffic(state, row)
     rows: list[Row] = [
         text(row.label, INK, large=True),
         fact("health", f"{status.glyph} {status.word}", status.colour),
-        *_traffic(row),
+        *_traffic(row, traffic.rate, traffic.errors),
         fact("release, pid", f"{row.release}, {row.pid or '–'}"),
     ]
     if row.note:
@@ -199,12 +200,14 @@ def _map_object(key: str, state: ScreenState) -> Card | None:
     return Card("SITE", tuple(rows), look.colour)
 
 
-def _traffic(row: ServiceRow | LinkRow) -> list[Row]:
-    colour = BAD if row.errors >= 0.1 else WARN if row.errors >= 0.02 else INK
+def _traffic(row: ServiceRow | LinkRow, rate: float | None, errors: float | None) -> list[Row]:
+    share = errors or 0.0
+    colour = BAD if share >= 0.1 else WARN if share >= 0.02 else INK
+    bar = Bar("errors", share, 1.0, 0.0, colour, f"{share:.1%}")
     took = row.mean_ms or row.p95_ms
     return [
-        fact("requests", f"{row.rate:.1f} per second"),
-        Bar("errors", row.errors, 1.0, 0.0, colour, f"{row.errors:.1%}"),
+        fact("requests", "not measured" if rate is None else f"{rate:.1f} per second"),
+        fact("errors", "not measured") if errors is None else bar,
         fact("latency" if row.mean_ms else "p95", f"{took:.0f} ms" if took else "not reported"),
     ]
 
@@ -215,7 +218,9 @@ def _link(row: LinkRow) -> Card:
         # This link is checked by a synthetic probe, so it has no request counts.
         look = HEALTH[row.health]
         return Card("CALL", (title, fact("probe result", f"{look.glyph} {row.note}", look.colour)))
-    return Card("CALL", (title, *_traffic(row)), BAD if row.errors >= 0.1 else None)
+    return Card(
+        "CALL", (title, *_traffic(row, row.rate, row.errors)), BAD if row.errors >= 0.1 else None
+    )
 
 
 def _message(sent: TimedMessage, frame: SceneFrame) -> Card:

@@ -8,6 +8,8 @@ from msgspec.structs import replace
 from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
 from controlroom.shared.incidents import DisplayedIncident
+from controlroom.window import detail_cards
+from controlroom.window.cards import card_text
 from engine.incidents.postmortem.impact import incident_start_ms
 from engine.incidents.views.briefs import _diff
 from engine.incidents.views.log_tail import LogTails
@@ -205,3 +207,10 @@ def test_long_lines_of_a_diff_keep_the_directory_that_changed():
     change = ShownChange(id="a", service="db", kind="config", at_ms=T, diff=diff)
     summary = SimpleNamespace(what_changed=WhatChanged(blamed=(change,)))
     assert _diff(summary) == ("-…/1.0/bin/shop", "+…/1.1/bin/shop", "+/etc/shop/conf.d/a")
+
+
+def test_the_window_shows_failing_probes_and_no_unmeasured_rate():
+    card = card_text(detail_cards._service("db", replace(CALM, links={"users>db": PROBE})))
+    assert "100.0%" in card
+    assert "per second" not in card
+    assert "%" not in card_text(detail_cards._service("db", CALM))
