@@ -43,6 +43,7 @@ from engine.stream.system_map import site_figures, status_of
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
 _MAX_AGENT_ENTRIES = 6
+_DIFF_ROW_CHARS = 36
 _MAX_SECTION_ITEMS = 3
 
 
@@ -156,7 +157,7 @@ def _service(name: str, state: ScreenState) -> Card | None:
     rows += _section(
         "recent changes",
         [
-            f"{it.summary} ({'undone' if it.reverted_ms else it.verdict})"
+            f"{with_short_paths(it.summary)} ({'undone' if it.reverted_ms else it.verdict})"
             for it in changes
             if it.service == name
         ],
@@ -345,12 +346,22 @@ def _incident(state: ScreenState) -> Card | None:
     findings = row.brief.evidence if row.brief is not None else ()
     rows += _section("evidence", findings)
     rows += _section("what changed", [with_short_paths(it) for it in row.what_changed or ()])
-    rows += [text(it, mono=True) for it in (row.brief.diff if row.brief is not None else ())]
+    rows += _diff_rows(row.brief.diff if row.brief is not None else ())
     if row.finding is not None and row.finding.next_command:
         rows += [heading("next command"), *wrapped(row.finding.next_command, most=6)]
     if state.slo is not None:
         rows.append(Sparkline(state.slo.history, 120))
     return Card(incident_label(row), tuple(rows), BAD if not row.closed_ms else OK)
+
+
+def _diff_rows(diff: Sequence[str]) -> list[Row]:
+    """Return the lines of a diff. A long line is continued on indented rows."""
+    rows = [
+        text(("  " if start else "") + line[start : start + _DIFF_ROW_CHARS], mono=True)
+        for line in diff
+        for start in range(0, len(line), _DIFF_ROW_CHARS)
+    ]
+    return [heading("diff of the blamed change"), *rows] if rows else []
 
 
 def _fix_rows(row: IncidentRow) -> list[Row]:

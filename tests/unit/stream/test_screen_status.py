@@ -214,3 +214,16 @@ def test_the_window_shows_failing_probes_and_no_unmeasured_rate():
     assert "100.0%" in card
     assert "per second" not in card
     assert "%" not in card_text(detail_cards._service("db", CALM))
+
+
+def test_diffs_and_paths_fit_into_the_cards_of_the_window():
+    summary = f"{'/directory' * 7}/db/current changed from 1.0.0 to 1.1.0"
+    state = replace(
+        CALM,
+        incident=replace(INCIDENT, brief=IncidentBrief("db fails", diff=(f"+{'x' * 110}=2",))),
+        changes={"a": ChangeRow("a", "db", "release", T, summary, "", "pending", 0)},
+    )
+    incident = card_text(detail_cards._incident(state))
+    assert "x=2" in incident
+    for card in (incident, card_text(detail_cards._service("db", state))):
+        assert max(map(len, card.splitlines())) <= 44
