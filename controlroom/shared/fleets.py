@@ -127,7 +127,7 @@ def _with_state(row: FleetRow, state: ScreenState) -> FleetRow:
             standing=FleetUrgency.HURTS if suffer else _incident_urgency(worst),
             what=worst.title,
             asked=_required_action(worst),
-            since_ms=worst.opened_ms,
+            since_ms=worst.started_ms,
             more=len(found) - 1,
         )
     if suffer:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
+from controlroom.shared.fleets import EngineReachability, fleet_row
 from controlroom.shared.incidents import DisplayedIncident
 from controlroom.window import detail_cards
 from controlroom.window.cards import card_text
@@ -227,3 +228,8 @@ def test_diffs_and_paths_fit_into_the_cards_of_the_window():
     assert "x=2" in incident
     for card in (incident, card_text(detail_cards._service("db", state))):
         assert max(map(len, card.splitlines())) <= 44
+
+
+def test_the_list_of_fleets_shows_the_same_start_as_the_incident():
+    state = replace(CALM, incident=replace(INCIDENT, began_ms=T - 6_000))
+    assert fleet_row("a", "a", state, EngineReachability()).since_ms == T - 6_000
