@@ -234,7 +234,6 @@ def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:
         ("impact", brief.impact),
         ("cause", brief.cause),
         *(("evidence", it) for it in brief.evidence),
-        *(("diff", it) for it in brief.diff),
         *(("path", it) for it in brief.request_path),
     ]
     fix = [
@@ -251,6 +250,7 @@ def _brief_facts(row: IncidentRow | None) -> list[tuple[str, str, object]]:
     return [
         ("incident", brief.headline, (brief.severity, _NUMBER.sub("", brief.headline))),
         *((label, text, _NUMBER.sub("", text)) for label, text in measured),
+        *(("diff", text, brief.diff) for text in brief.diff),
         *((label, text, text) for label, text in fix),
         ("next", brief.next_step, _NUMBER.sub("", brief.next_step)),
         ("run", brief.next_command, brief.next_command),

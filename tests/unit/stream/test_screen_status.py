@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
+from controlroom.console.plain_text import _about_brief
 from controlroom.shared.fleets import EngineReachability, fleet_row
 from controlroom.shared.incidents import DisplayedIncident
 from controlroom.window import detail_cards
@@ -233,3 +234,11 @@ def test_diffs_and_paths_fit_into_the_cards_of_the_window():
 def test_the_list_of_fleets_shows_the_same_start_as_the_incident():
     state = replace(CALM, incident=replace(INCIDENT, began_ms=T - 6_000))
     assert fleet_row("a", "a", state, EngineReachability()).since_ms == T - 6_000
+
+
+def test_the_plain_console_prints_a_diff_that_differs_only_in_numbers():
+    before, now = (
+        replace(INCIDENT, brief=IncidentBrief("db fails", diff=("-pool = 20", it)))
+        for it in ("+pool = 10", "+pool = 2")
+    )
+    assert _about_brief(before, now) == [("diff", "#3 -pool = 20"), ("diff", "#3 +pool = 2")]
