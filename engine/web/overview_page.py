@@ -140,9 +140,13 @@ def _service(row: ServiceRow, state: ScreenState) -> str:
     if trend is None:
         return name
     series = (traffic_series(trend), error_series(trend), latency_series(trend))
+    figures = list(traffic_figures(state, row))
+    if trend.is_probe:
+        rate = series[0].latest
+        figures[0] = "probes", NOT_MEASURED if rate is None else series[0].describe(rate)
     return name + "".join(
         f'<div class="value">{escape(value)} <small>{label}</small>{render_sparkline(it)}</div>'
-        for (label, value), it in zip(traffic_figures(state, row), series, strict=True)
+        for (label, value), it in zip(figures, series, strict=True)
     )
 
 

@@ -41,6 +41,7 @@ from engine.summary.formatting import capitalize_first
 from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.logs import TemplateCounter
 from engine.web.incident_page import PageExtras, incident_page, view_of_row
+from engine.web.overview_page import overview_page
 
 T = 1_800_000_000_000
 DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)
@@ -242,3 +243,10 @@ def test_the_plain_console_prints_a_diff_that_differs_only_in_numbers():
         for it in ("+pool = 10", "+pool = 2")
     )
     assert _about_brief(before, now) == [("diff", "#3 -pool = 20"), ("diff", "#3 +pool = 2")]
+
+
+def test_the_web_overview_does_not_show_probes_as_traffic():
+    trend = TrendRow("db", T, 10_000, (60, 60), (0, 0), (5, 5), True)
+    page = overview_page(replace(CALM, trends={"db": trend}), "", None).parts["primary"]
+    assert "<small>probes</small>" in page
+    assert "<small>traffic</small>" not in page
