@@ -207,7 +207,8 @@ async def run_until_exit(console: "ConsoleApp") -> "ExitChoice | None":
     """Run the console until the user quits or a signal arrives, then restore the terminal."""
     # Windows has no signal handlers in asyncio, and only some of these signals.
     with suppress(NotImplementedError):
-        for name in ("SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"):
+        # SIGHUP must end the process at once, because Textual hangs if it writes to a closed terminal.
+        for name in ("SIGTERM", "SIGINT", "SIGQUIT"):
             number = getattr(signal, name)
             if signal.getsignal(number) is not signal.SIG_IGN:
                 asyncio.get_running_loop().add_signal_handler(number, console.exit)

@@ -55,12 +55,42 @@ def read_until(terminal: int, output: bytearray, wanted: bytes) -> None:
         output += os.read(terminal, 65_536)
 
 
+def take_terminal() -> None:
+    fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP):
+        signal.signal(number, signal.SIG_DFL)  # A background test run ignores them.
+
+
+def start_in(terminal: int, *argv: str) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(
+        argv,
+        cwd=ROOT,
+        env={**os.environ, "TERM": "xterm", "COLUMNS": "100", "LINES": "30"},
+        **dict.fromkeys(("stdin", "stdout", "stderr"), terminal),
+        start_new_session=True,
+        preexec_fn=take_terminal,
+    )
+
+
+def test_the_console_exits_when_its_terminal_is_closed():
+    terminal, its = pty.openpty()
+    console = start_in(its, sys.executable, "-c", CONSOLE)
+    try:
+        read_until(terminal, bytearray(), DRAWN)
+        os.close(terminal)
+        assert console.wait(30) == -signal.SIGHUP
+    finally:
+        console.kill()
+        console.wait()
+        os.close(its)
+
+
 @pytest.mark.parametrize(
     ("has_parent", "to_console", "to_parent"),
     [
         pytest.param(False, signal.SIGINT, None, id="interrupt"),
         pytest.param(False, signal.SIGQUIT, None, id="quit"),
-        pytest.param(False, signal.SIGHUP, None, id="hangup"),
+        pytest.param(True, signal.SIGHUP, None, id="hangup"),
         pytest.param(False, signal.SIGUSR1, None, id="exception"),
         pytest.param(True, signal.SIGKILL, None, id="console-killed"),
         pytest.param(True, signal.SIGSTOP, signal.SIGTERM, id="console-slow-to-stop"),
@@ -71,20 +101,8 @@ def test_the_terminal_is_restored(has_parent, to_console, to_parent):
     terminal, its = pty.openpty()
     before, output = termios.tcgetattr(its), bytearray()
 
-    def take_terminal() -> None:
-        fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-        for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP):
-            signal.signal(number, signal.SIG_DFL)  # A background test run ignores them.
-
     command = [sys.executable, "-c", *([PARENT] if has_parent else []), CONSOLE]
-    shell = subprocess.Popen(
-        ["sh", "-c", SHELL, "sh", *command],
-        cwd=ROOT,
-        env={**os.environ, "TERM": "xterm", "COLUMNS": "100", "LINES": "30"},
-        **dict.fromkeys(("stdin", "stdout", "stderr"), its),
-        start_new_session=True,
-        preexec_fn=take_terminal,
-    )
+    shell = start_in(its, "sh", "-c", SHELL, "sh", *command)
     try:
         read_until(terminal, output, DRAWN)
         assert termios.tcgetattr(its) != before
