@@ -1,15 +1,22 @@
 """The statuses and texts that all screens derive with the same functions."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
 from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
+from controlroom.console.plain_text import _about_brief
+from controlroom.shared.fleets import EngineReachability, fleet_row
 from controlroom.shared.incidents import DisplayedIncident
+from controlroom.window import detail_cards
+from controlroom.window.cards import card_text
 from engine.incidents.postmortem.impact import incident_start_ms
+from engine.incidents.views.briefs import _diff
 from engine.incidents.views.log_tail import LogTails
 from engine.stream.briefs import IncidentBrief
-from engine.stream.changes import with_short_paths
+from engine.stream.changes import ShownChange, WhatChanged, with_short_paths
 from engine.stream.incident_status import duration_label, fleet_notices, incident_trend
 from engine.stream.log_repeats import folded
 from engine.stream.mutes import labelled_mute
@@ -34,6 +41,7 @@ from engine.summary.formatting import capitalize_first
 from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.logs import TemplateCounter
 from engine.web.incident_page import PageExtras, incident_page, view_of_row
+from engine.web.overview_page import overview_page
 
 T = 1_800_000_000_000
 DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)
@@ -189,3 +197,56 @@ def test_only_adjacent_equal_lines_are_folded():
         (2, 2, "b"),
         (3, 3, "a"),
     ]
+
+
+def test_different_paths_stay_different():
+    text = "changed from /opt/shop/1.0/bin/shop to /opt/shop/1.1/bin/shop"
+    assert with_short_paths(text, 0) == "changed from …/1.0/bin/shop to …/1.1/bin/shop"
+
+
+def test_long_lines_of_a_diff_keep_the_directory_that_changed():
+    root = "/directory" * 12
+    diff = f"-{root}/1.0/bin/shop\n+{root}/1.1/bin/shop\n+/etc/shop/conf.d/a"
+    change = ShownChange(id="a", service="db", kind="config", at_ms=T, diff=diff)
+    summary = SimpleNamespace(what_changed=WhatChanged(blamed=(change,)))
+    assert _diff(summary) == ("-…/1.0/bin/shop", "+…/1.1/bin/shop", "+/etc/shop/conf.d/a")
+
+
+def test_the_window_shows_failing_probes_and_no_unmeasured_rate():
+    card = card_text(detail_cards._service("db", replace(CALM, links={"users>db": PROBE})))
+    assert "100.0%" in card
+    assert "per second" not in card
+    assert "%" not in card_text(detail_cards._service("db", CALM))
+
+
+def test_diffs_and_paths_fit_into_the_cards_of_the_window():
+    summary = f"{'/directory' * 7}/db/current changed from 1.0.0 to 1.1.0"
+    state = replace(
+        CALM,
+        incident=replace(INCIDENT, brief=IncidentBrief("db fails", diff=(f"+{'x' * 110}=2",))),
+        changes={"a": ChangeRow("a", "db", "release", T, summary, "", "pending", 0)},
+    )
+    incident = card_text(detail_cards._incident(state))
+    assert "x=2" in incident
+    for card in (incident, card_text(detail_cards._service("db", state))):
+        assert max(map(len, card.splitlines())) <= 44
+
+
+def test_the_list_of_fleets_shows_the_same_start_as_the_incident():
+    state = replace(CALM, incident=replace(INCIDENT, began_ms=T - 6_000))
+    assert fleet_row("a", "a", state, EngineReachability()).since_ms == T - 6_000
+
+
+def test_the_plain_console_prints_a_diff_that_differs_only_in_numbers():
+    before, now = (
+        replace(INCIDENT, brief=IncidentBrief("db fails", diff=("-pool = 20", it)))
+        for it in ("+pool = 10", "+pool = 2")
+    )
+    assert _about_brief(before, now) == [("diff", "#3 -pool = 20"), ("diff", "#3 +pool = 2")]
+
+
+def test_the_web_overview_does_not_show_probes_as_traffic():
+    trend = TrendRow("db", T, 10_000, (60, 60), (0, 0), (5, 5), True)
+    page = overview_page(replace(CALM, trends={"db": trend}), "", None).parts["primary"]
+    assert "<small>probes</small>" in page
+    assert "<small>traffic</small>" not in page
