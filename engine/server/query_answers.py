@@ -182,7 +182,7 @@ class EngineQueries:
             if row and row.brief and name in (row.key, row.key.rpartition("#")[2]):
                 findings = self._projection.findings.get(row.key, ())
                 return IncidentDetails(
-                    row_of(incident, row.opened_ms, 0, council=self._machine, findings=findings),
+                    row_of(incident, row.started_ms, 0, council=self._machine, findings=findings),
                     row.brief,
                     self._projection.story.timeline(incident.key),
                     state.trends.get(row.brief.impact_service),
