@@ -1,6 +1,7 @@
 """Sentences about changes: what changed, the verdict, and how to undo it. No I/O."""
 
 from collections.abc import Iterable, Sequence
+from os.path import commonprefix
 
 from msgspec.structs import replace
 
@@ -262,8 +263,20 @@ def diff_excerpt(diff: str) -> str:
     lines = diff.splitlines()
     if [it[:4] for it in lines[:2]] == ["--- ", "+++ "]:
         del lines[:2]
-    changed = [it[:MAX_EXCERPT_LINE_CHARS] for it in lines if it[:1] not in ("", " ", "@")]
+    changed = [it for it in lines if it[:1] not in ("", " ", "@")]
+    shown = [_around_difference(it, changed) for it in changed[:MAX_EXCERPT_LINES]]
     if len(changed) <= MAX_EXCERPT_LINES:
-        return "\n".join(changed)
-    shown = changed[: MAX_EXCERPT_LINES - 1]
+        return "\n".join(shown)
+    del shown[-1]
     return "\n".join([*shown, f"… and {len(changed) - len(shown)} more changed lines"])
+
+
+def _around_difference(line: str, changed: Sequence[str]) -> str:
+    """Shorten a diff's long line, and keep the place where it first differs from its counterpart."""
+    limit, context = MAX_EXCERPT_LINE_CHARS, MAX_EXCERPT_LINE_CHARS // 4
+    if len(line) <= limit:
+        return line
+    shared = (commonprefix((line[1:], it[1:])) for it in changed if it[0] != line[0])  # noqa: RUF071 (not paths)
+    if (differs_at := max(map(len, shared), default=0)) > limit - context:
+        line = f"{line[:context]}…{line[differs_at - context :]}"
+    return line if len(line) <= limit else f"{line[: limit - 1]}…"

@@ -136,7 +136,7 @@ def incident_brief(
 
 def _diff(summary: IncidentSummary) -> tuple[str, ...]:
     blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
-    # The excerpt cuts a long line at its end, where a link's target differs.
+    # A line with shortened paths is easier to read than one that the excerpt cuts.
     whole = blamed[0].diff.splitlines() if blamed else []
     shortened = with_short_paths("\n".join(it[1:] for it in whole), 0).split("\n")
     lines = (

@@ -478,3 +478,16 @@ def test_only_a_restart_that_fits_the_confirmed_cause_counts_as_a_fix(tmp_path: 
     actions = actions_taken(replace(site.incidents[0], subject=WEB), site.council, BEGAN_MS, 0)
 
     assert {it.service: it.is_coincident for it in actions} == {WEB: True, DB: False}
+
+
+def test_an_excerpt_of_long_lines_shows_where_they_differ():
+    options = " -Dflag=1" * 30
+    diff = f"-JAVA_OPTS={options} -Xmx4g{options}\n+JAVA_OPTS={options} -Xmx4m{options}"
+
+    old, new = diff_excerpt(diff).splitlines()
+
+    assert old.startswith("-JAVA_OPTS=")
+    assert "-Xmx4g" in old
+    assert "-Xmx4m" in new
+    assert new.endswith("…")
+    assert len(new) <= 120
