@@ -257,8 +257,10 @@ def delivered_state_after(
     receipt: dict[str, str],
 ) -> DeliveredState:
     """Return the record of what a channel last received, once ``message`` has been delivered to it."""
+    # No resolution follows such a warning, and the journal never deletes an open record.
+    is_final = bool(message.warnings) and listener.habit is DeliveryMode.ONCE
     return DeliveredState(
-        message.stage,
+        NotificationStage.OVER if is_final else message.stage,
         message.digest,
         len(message.keys),
         message.acknowledged,

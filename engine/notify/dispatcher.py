@@ -1,6 +1,6 @@
 """Routing of notifications to channels, from the engine's status and people's responses. No I/O."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -8,6 +8,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
 from engine.core.types import FactsRecorded
+from engine.notify.crash_warnings import CrashWarnings
 from engine.notify.delivery import DeliveryMode, DeliveryOptions
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
 from engine.notify.escalation import PagingEscalations
@@ -52,6 +53,7 @@ class DispatcherState(msgspec.Struct, omit_defaults=True):
     """The newest incident key of each notification, kept because people also ask about resolved incidents."""
     alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
     warnings: WarningGrouper = msgspec.field(default_factory=WarningGrouper)
+    crashes: CrashWarnings = msgspec.field(default_factory=CrashWarnings)
 
 
 class Dispatcher:
@@ -147,7 +149,38 @@ class Dispatcher:
             wanted[member.name] += [(it, options) for it in warnings]
             if member.habit is not DeliveryMode.ALERT:
                 wanted[member.name] += [(it, options) for it in notice_messages(situation)]
+        for name, message, options in self._crash_warnings(situation, now_ms, standing):
+            wanted[name].append((message, options))
         return wanted
+
+    def _crash_warnings(
+        self, situation: EngineStatusReport, now_ms: int, standing: Collection[str]
+    ) -> Iterator[tuple[str, NotificationMessage, DeliveryOptions]]:
+        """Yield each warning about crashes with one paging channel, if no channel gets warnings."""
+        memory = self._memory
+        if any(map(self._receives_warnings, self._members)):
+            # Keep stepping, to close an alert that was opened under earlier settings.
+            situation = msgspec.structs.replace(situation, warnings=())
+        for message, opened_ms in memory.crashes.step(
+            situation, memory.board.cases, self._messages, now_ms, standing
+        ):
+            # The recipient is the one at the opening, so a new shift gets no second copy.
+            member = self._quietest_channel(opened_ms)
+            if member is None:
+                continue
+            # A program must be able to close its alert, but a person needs no second message.
+            if member.habit is DeliveryMode.ALERT or member.name.startswith("command"):
+                yield member.name, message, DeliveryOptions(member.habit, hears_all=True)
+            elif not message.is_over:
+                yield member.name, message, DeliveryOptions(DeliveryMode.ONCE)
+
+    def _quietest_channel(self, at_ms: int) -> ChannelProfile | None:
+        """Return ntfy, which can deliver silently, or else the first paging step that is on call."""
+        on_duty = sorted(self._tell.on_duty(at_ms))
+        listed = [it for step in on_duty for it in self._members if step in it.steps]
+        unlisted = [it for it in self._members if not it.steps]
+        silent = [it for it in (*listed, *unlisted) if it.name.startswith("ntfy")]
+        return next(iter(silent or listed), None)
 
     def _receives_warnings(self, member: ChannelProfile) -> bool:
         """Check whether a message on the given channel wakes nobody, so that the channel can get warnings.

@@ -116,6 +116,11 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """How often the failing service has crashed. A warning about it is held back during incidents."""
 
     @property
+    def service(self) -> str:
+        """The service that caused the last incident, or the subject if the cause is unknown."""
+        return self.last.cause.service if self.last.cause else self.subject
+
+    @property
     def title(self) -> str:
         """The notification title: that of the group's open incidents, or else of its last resolved one."""
         if not self.open:
@@ -198,8 +203,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         }
         for case in self.cases:
             if case.open:
-                cause = case.last.cause
-                case.crashes = crashes.get(cause.service if cause else case.subject, "")
+                case.crashes = crashes.get(case.service, "")
             if case.open and all(it.awaits_requests for it in case.open.values()):
                 case.awaited_ms = (
                     now_ms - now_ms % 60_000

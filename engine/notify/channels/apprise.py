@@ -60,7 +60,8 @@ class AppriseChannel:
             raise Malformed("apprise-urls: one of the lines is not a valid Apprise URL")
         message = letter.message
         kinds = package.NotifyType
-        kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else kinds.FAILURE
+        open_kind = kinds.WARNING if message.warnings else kinds.FAILURE
+        kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else open_kind
         has_texts = bool(message.finding or message.what_changed or message.is_storm)
         text = "\n".join(
             _inert(

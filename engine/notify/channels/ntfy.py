@@ -51,12 +51,13 @@ def render_ntfy_message(
     ]
     while len(msgspec.json.encode("\n".join(lines))) > MAX_TEXT_BYTES:
         lines = [*lines[:-2], "…"]
+    open_tag = "warning" if message.warnings else "rotating_light"
     body: dict[str, object] = {
         "topic": topic,
         "title": message.headline(),
         "message": "\n".join(lines) or message.state,
         "priority": ntfy_priority(message),
-        "tags": ["white_check_mark" if message.is_over else "rotating_light"],
+        "tags": ["white_check_mark" if message.is_over else open_tag],
     }
     if message.url:
         body["click"] = message.url

@@ -44,10 +44,11 @@ def event_of(letter: Notification, zone: tzinfo | None) -> dict[str, object]:
     if letter.act in ACTIONS:
         return event
     facts = {fact.label: fact.words for fact in lines_of(message, zone)}
+    severity = "warning" if message.warnings else SEVERITIES.get(message.severity, "critical")
     payload: dict[str, object] = {
         "summary": message.headline()[:MAX_SUMMARY],
         "source": message.fleet,
-        "severity": "info" if message.is_test else SEVERITIES.get(message.severity, "critical"),
+        "severity": "info" if message.is_test else severity,
         "custom_details": {"Incidents": ", ".join(message.keys), **facts},
     }
     if began := iso_timestamp(message.since_ms):
