@@ -81,7 +81,7 @@ jobs:
           cd "$(python -c 'import incident_commander; print(incident_commander.__path__[0])')/assets/incidents/kill-payments"
           incident-commander doctor --plain
           incident-commander ask --ledger ledger.sqlite | tee "$RUNNER_TEMP/answer"
-          grep "Payments crashed" "$RUNNER_TEMP/answer"
+          grep "payments crashed" "$RUNNER_TEMP/answer"
           incident-commander console --plain --replay ledger.sqlite | tee "$RUNNER_TEMP/story"
           grep "closed" "$RUNNER_TEMP/story"
           incident-commander up 2>&1 | tee "$RUNNER_TEMP/refusal" || true

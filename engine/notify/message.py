@@ -122,13 +122,13 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
         return " ".join([self.fleet, *shown, *([f"+{more}"] if more > 0 else [])])
 
     def subject(self) -> str:
-        """Return the subject line without the state, such as ``[shop #12] Payments crashed``."""
+        """Return the subject line without the state, such as ``[shop #12] payments crashed``."""
         return to_plain_line(f"{self._prefix} {'Warning: ' if self.warnings else ''}{self.title}")
 
     def headline(self) -> str:
         """Return the state, the title and the next step in one line.
 
-        Example: ``[shop #12] Escalated. Payments crashed. Restart it.``
+        Example: ``[shop #12] Escalated. payments crashed. Restart it.``
         """
         if self.announces_note:
             return to_plain_line(f"{self._prefix} Note from {self.note}")

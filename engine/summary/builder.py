@@ -164,6 +164,7 @@ def build_summary(
         felt=felt,
         signs=tuple(describe_anomaly(labelled_anomaly(council, it), over=is_over) for it in signs)
         or _slowness(incident, over=is_over),
+        anomalous_services=tuple(dict.fromkeys(label(council, it.signal.service) for it in signs)),
         alerts=seen.alerts,
         suspects=tuple(with_recorded_exit(it, council, noticed_ms) for it in suspects),
         changes=tuple(

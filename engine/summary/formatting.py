@@ -48,7 +48,7 @@ _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
-_IDENTIFIER = re.compile(r"[\d_]")
+_IDENTIFIER = re.compile(r"[\d_→]")
 _SITE = r"[\w*-]+(?:\.[\w-]+)+"
 _LEADING_SITES = re.compile(
     rf"{_SITE}(?:(?:, | and ){_SITE})*(?=(?: and other sites)?: | (?:is|was) down)"
@@ -91,13 +91,16 @@ _ESCALATED_WITHOUT_FIX = (
 def capitalize_first(text: str, names: Iterable[str] = ()) -> str:
     """Return ``text`` with its first letter in upper case, unless it begins with a name.
 
-    A name is a host name, a word with a digit or an underscore, or one of ``names``.
+    A name is a host name, a word with a digit, an underscore or an arrow, or one of ``names``.
     """
-    first = text.partition(" ")[0].rstrip(":,").removesuffix("'s")
+    first = _first_word(text)
     if _HOST_NAME.match(text) or _IDENTIFIER.search(first):
         return text
-    is_name = any(first == it.partition(" ")[0] for it in names)
-    return text if is_name else text[:1].upper() + text[1:]
+    return text if first in map(_first_word, names) else text[:1].upper() + text[1:]
+
+
+def _first_word(text: str) -> str:
+    return text.partition(" ")[0].rstrip(":,").removesuffix("'s")
 
 
 # --- the problem ----------------------------------------------------------------------------------
@@ -269,11 +272,13 @@ def headline(account: IncidentSummary) -> str:
     Example: ``40% of checkout requests fail: payments cannot log in to its database``. A declared
     incident begins with its title.
     """
+    names = service_names(account)
+    observed = capitalize_first(_observed_headline(account), names)
     if not account.declared_title:
-        return _with_sites(account, _observed_headline(account))
+        return _with_sites(account, observed)
     is_observed = account.cause or describe_impact(account) or _observed_symptom(account)
-    title = f"{capitalize_first(account.declared_title)} (declared by {account.declared_by})"
-    return f"{title}. {_observed_headline(account)}" if is_observed else title
+    title = f"{capitalize_first(account.declared_title, names)} (declared by {account.declared_by})"
+    return f"{title}. {observed}" if is_observed else title
 
 
 def short_headline(account: IncidentSummary) -> str:
@@ -282,7 +287,7 @@ def short_headline(account: IncidentSummary) -> str:
     Example: ``The filesystem /var/lib/postgresql of db is full``.
     """
     if account.declared_title:
-        return capitalize_first(account.declared_title)
+        return capitalize_first(account.declared_title, service_names(account))
     return _with_sites(account, _short_problem(account))
 
 
@@ -323,12 +328,18 @@ def _short_problem(account: IncidentSummary) -> str:
     return capitalize_first(text.removesuffix(f": {cause.complaint}"), names) + status
 
 
-def service_names(account: IncidentSummary) -> list[str]:
+def service_names(account: IncidentSummary | None) -> list[str]:
     """Return the names of the services with which a sentence about an incident may begin."""
+    if account is None:
+        return []
     return [
         account.subject_name,
+        account.felt.subject,
+        *account.anomalous_services,
         *(it.name for it in account.suspects),
         *(it.service for it in account.findings),
+        # A finding is a sentence already, so only a name is in lower case at its start.
+        *(_first_word(it.summary) for it in account.findings),
         *(it.service for it in account.alerts),
     ]
 
@@ -342,19 +353,17 @@ def _observed_headline(account: IncidentSummary) -> str:
     impact, cause = describe_impact(account), account.cause
     if cause is not None and cause.finding is not None:
         confirmed = f"Cause (confirmed): {cause.finding.statement}"
-        return capitalize_first(". ".join(filter(None, (impact, confirmed))))
+        return ". ".join(filter(None, (impact, confirmed)))
     if impact and _has_recovered(account):
         # The fault may be fixed already, so the headline must not state that it still exists.
         if cause is None or cause.is_requested_undo:
-            return capitalize_first(f"{impact}; the cause of the failure is unknown")
+            return f"{impact}; the cause of the failure is unknown"
         why = _describe_cause(account, cause, over=True)
         status = "" if cause.is_confirmed else " (suspected)"
-        return capitalize_first(f"{impact}; they failed because {why}{status}")
+        return f"{impact}; they failed because {why}{status}"
     if cause is not None:
         status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
-        return (
-            capitalize_first(": ".join(filter(None, (impact, describe_problem(account))))) + status
-        )
+        return ": ".join(filter(None, (impact, describe_problem(account)))) + status
     if account.finding is not None and account.finding.check.startswith((TRAFFIC_PREFIX, "site.")):
         impact = ""  # The finding has its own share of failed requests.
     symptom = _observed_symptom(account)
@@ -365,7 +374,7 @@ def _observed_headline(account: IncidentSummary) -> str:
     # A weak suspect is listed in the notification's body, but is not worth a headline.
     has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
     verdict = "cause not confirmed" if has_lead else _CAUSE_UNKNOWN
-    return capitalize_first(f"{seen or _assumed_symptom(account)}; {verdict}")
+    return f"{seen or _assumed_symptom(account)}; {verdict}"
 
 
 def summary_text(account: IncidentSummary, noticed: str = "") -> str:

@@ -253,6 +253,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The findings of the replicas that an operator could promote."""
     subject_label: str = ""
     """If the subject is an instance, its name for people."""
+    anomalous_services: tuple[str, ...] = ()
+    """The names for people of the services that ``signs`` describes."""
 
     @property
     def subject_name(self) -> str:

@@ -27,7 +27,7 @@ async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path)
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", *"payments", "enter")
-            await until(lambda: "Payments crashed (suspected)" in whole_screen(app))
+            await until(lambda: "payments crashed (suspected)" in whole_screen(app))
             goes_on.set()
             await until(lambda: "a model's words" in whole_screen(app))
             await press(pilot, "y", "escape")

@@ -65,9 +65,9 @@ async def test_a_search_filters_as_you_type(tmp_path: Path, ledger: Path) -> Non
         await until(lambda: "1 of 2 incidents" in whole_screen(app))
 
         await press(pilot, "enter")
-        await until(lambda: "Payments crashed" in whole_screen(app))
+        await until(lambda: "payments crashed" in whole_screen(app))
         await press(pilot, "y")
-        await until(lambda: "Payments crashed" in app.clipboard)
+        await until(lambda: "payments crashed" in app.clipboard)
 
 
 async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) -> None:

@@ -138,5 +138,5 @@ def _watches(machine: DockerMachine, part: str) -> None:
             [*command, *words], capture_output=True, text=True, check=False
         ).stdout
 
-    wait_until(lambda: "Orders is ok" in says("ask", "is orders all right?"), 90)
+    wait_until(lambda: "orders is ok" in says("ask", "is orders all right?"), 90)
     wait_until(lambda: "5 of 5 agents are healthy" in says("doctor"), 30)

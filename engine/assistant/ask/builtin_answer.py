@@ -62,6 +62,7 @@ from engine.summary.formatting import (
     describe_external_actions,
     describe_page,
     format_time_span,
+    service_names,
 )
 
 MAX_REASONS = 4
@@ -453,7 +454,7 @@ class _AnswerBuilder:
 
     def _seen_now(self) -> Iterator[Statement]:
         for it in self._known.asked:
-            yield Statement(f"{capitalize_first(it.in_words)}.", (self._seen(it),))
+            yield Statement(f"{capitalize_first(it.in_words, [it.service])}.", (self._seen(it),))
 
     def _suspects_change(self, told: Postmortem) -> Iterator[Statement]:
         suspect = told.cause.suspect
@@ -488,9 +489,10 @@ class _AnswerBuilder:
             for sign in told.impact.signs[:MAX_REASONS]:
                 yield Statement(sign, (self._entry("opened"),))
             return
-        yield Statement(why(told.cause), (entry,))
+        names = [*service_names(told.account), *(it.service for it in suspect.reasons)]
+        yield Statement(why(told.cause, names), (entry,))
         for reason in _supporting_reasons(suspect)[:MAX_REASONS]:
-            yield Statement(f"{reason[:1].upper()}{reason[1:]}", (entry,))
+            yield Statement(capitalize_first(reason, names), (entry,))
         if told.cause.less_likely:
             other = told.cause.less_likely[0]
             yield Statement(f"Less likely: {other.text}", (entry,))
@@ -565,7 +567,7 @@ class _AnswerBuilder:
         for it in told.tries if told is not None else ():
             agreed = f"{len(it.accepted_by)} agents voted for it, {len(it.rejected_by)} against"
             kind = "certificate" if it.certificate else "proposed"
-            plan = f"{it.plan[:1].upper()}{it.plan[1:]}"
+            plan = capitalize_first(it.plan)
             yield Statement(f"{plan}: {agreed}; {it.outcome}", (self._entry(kind, it.number),))
         account = told.account if told is not None else None
         for text in describe_external_actions(account) if account is not None else ():

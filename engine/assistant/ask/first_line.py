@@ -31,6 +31,7 @@ from engine.summary.formatting import (
     describe_suspect,
     format_time_span,
     headline,
+    service_names,
 )
 from engine.summary.model import IncidentAction, IncidentSummary
 
@@ -369,18 +370,23 @@ class IncidentAnswerer:
     def _at(self, at_ms: int) -> str:
         return format_at_time(at_ms, self._zone, self._now_ms)
 
+    @property
+    def _names(self) -> list[str]:
+        return service_names(self._account)
+
     def _why(self) -> str:
         cause = self._told.cause
         if cause.suspect is None:
             return (
                 f"{NOT_RECORDED} the cause: the agents found none. "
-                f"{capitalize_first(describe_problem(self._account))}."
+                f"{capitalize_first(describe_problem(self._account), self._names)}."
             )
         best = self._account.cause
         if best is None:
-            return f"{why(cause)}."
+            return f"{why(cause, self._names)}."
         line = f"; its log shows “{best.line}”" if best.line else ""
-        return f"{capitalize_first(describe_suspect(best, over=self._account.is_over))}{line}."
+        suspect = describe_suspect(best, over=self._account.is_over)
+        return f"{capitalize_first(suspect, self._names)}{line}."
 
     def _times(self) -> str:
         told = self._told
@@ -416,15 +422,15 @@ class IncidentAnswerer:
     def _lost(self, *, is_of_money: bool) -> str:
         money = f" {NOT_RECORDED} the financial cost." if is_of_money else ""
         if counted := describe_losses(self._account):
-            return f"{capitalize_first(counted)}.{money}"
+            return f"{capitalize_first(counted, self._names)}.{money}"
         if self._account.signs:
             return (
-                f"{capitalize_first(self._account.signs[0])}; the user impact was not "
+                f"{capitalize_first(self._account.signs[0], self._names)}; the user impact was not "
                 f"measured.{money}"
             )
         return (
             f"{NOT_RECORDED} the user impact, which was not measured. "
-            f"{capitalize_first(describe_problem(self._account))}."
+            f"{capitalize_first(describe_problem(self._account), self._names)}."
         )
 
     def _called(self) -> str:

@@ -14,7 +14,6 @@ from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
 from engine.incidents.views.later_text import short_change_id
-from engine.summary.formatting import capitalize_first
 from engine.summary.model import ExitKind, SuspectedCause
 from engine.summary.names import command_name, label
 from engine.telemetry.known_causes import CAUSES
@@ -99,7 +98,7 @@ def derive_action_items(
         alike = ()
     elif suspect is not None and is_sure:
         known, name = CAUSES.get(told), label(machine, suspect.service)
-        exactly = f"{capitalize_first(name)}: {known.remedy}." if known is not None else ""
+        exactly = f"{name}: {known.remedy}." if known is not None else ""
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
             exactly = f"{exactly} If that is already done, prevent a recurrence."

@@ -22,6 +22,7 @@ from engine.summary.formatting import (
     describe_what_fails,
     format_impact_share,
     format_time_span,
+    service_names,
 )
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import IncidentSummary, UserImpact
@@ -52,13 +53,13 @@ def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
     yield "Affected", _affected_users(account, told.impact.failed_probes)
     yield "Duration", _how_long(told, at)
     yield "Note on times", times_note(told)
-    yield (
-        "Impact",
-        f"{capitalize_first(describe_losses(account) or 'no data: failed requests were not counted')}.",
-    )
+    losses = describe_losses(account) or "no data: failed requests were not counted"
+    yield "Impact", f"{capitalize_first(losses, service_names(account))}."
     yield (
         "Root cause",
-        f"{why(told.cause)}." if told.cause.suspect else _unknown_cause(told.meanwhile),
+        f"{why(told.cause, service_names(account))}."
+        if told.cause.suspect
+        else _unknown_cause(told.meanwhile),
     )
     yield "Log", next((it.line for it in told.log_examples), "")
     calls = [f"{at(it.at_ms, '%H:%M')} {describe_page(it)}" for it in account.called]
@@ -82,11 +83,13 @@ def _symptom(account: IncidentSummary) -> str:
     if symptom := next(filter(is_symptom, account.findings), None):
         return symptom.statement
     if account.felt.subject and not account.felt.is_kept:
-        return capitalize_first(describe_what_fails(account.felt, over=account.is_over))
+        return capitalize_first(
+            describe_what_fails(account.felt, over=account.is_over), service_names(account)
+        )
     seen = (
         account.signs[0].partition(" (usually ")[0] if account.signs else describe_problem(account)
     )
-    return capitalize_first(seen)
+    return capitalize_first(seen, service_names(account))
 
 
 def _affected_users(account: IncidentSummary, failed_probes: int) -> str:

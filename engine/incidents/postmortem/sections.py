@@ -39,6 +39,7 @@ from engine.summary.formatting import (
     describe_losses,
     headline,
     request_name,
+    service_names,
 )
 
 Clock = Callable[[int], str]
@@ -61,9 +62,10 @@ class PostmortemSections:
         """Return the postmortem's one-line values, such as its title, keyed by template variable."""
         told, times = self._told, self._told.times
         cause = told.cause.suspect
+        title = capitalize_first(told.title, service_names(told.account))
         return {
-            "title": capitalize_first(told.title),
-            "headline": headline(told.account) if told.account else capitalize_first(told.title),
+            "title": title,
+            "headline": headline(told.account) if told.account else title,
             "state": _state(told),
             "summary": told.summary,
             "incident": told.incident,
@@ -205,7 +207,7 @@ class PostmortemSections:
             is_probe_only = account is not None and account.felt.is_probe_only
             what = "probes" if is_probe_only else request_name(felt.subject)
             yield Paragraph(
-                f"{capitalize_first(what)} failed for "
+                f"{capitalize_first(what, [felt.subject])} failed for "
                 f"{least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. "
                 f"{how}"
             )
@@ -256,7 +258,7 @@ class PostmortemSections:
             yield from self._findings()
             return
         found_by = f", diagnosed by {join_with_and(list(cause.found_by))}" if cause.found_by else ""
-        yield Paragraph(f"{why(cause)}{found_by}.")
+        yield Paragraph(f"{why(cause, service_names(self._told.account))}{found_by}.")
         yield from self._findings()
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)

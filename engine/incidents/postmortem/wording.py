@@ -1,5 +1,7 @@
 """Describes failures, evidence and actions for readers who were not involved. No I/O."""
 
+from collections.abc import Iterable
+
 from engine.changes.model import SHORT_ID_CHARS
 from engine.changes.verdicts.blame import cited_change
 from engine.checks.registry import CHECKS
@@ -84,18 +86,19 @@ _REASONS = {
 }
 
 
-def why(cause: RootCauseAnalysis) -> str:
-    """Describe the cause, with its status, as in ``Payments crashed (confirmed)``.
+def why(cause: RootCauseAnalysis, names: Iterable[str] = ()) -> str:
+    """Describe the cause, with its status, as in ``payments crashed (confirmed)``.
 
-    ``cause`` must have a suspect.
+    ``cause`` must have a suspect. ``names`` keep their spelling, as does the suspect's service.
     """
     assert cause.suspect is not None, "the analysis must have a suspect"
+    text = capitalize_first(cause.suspect.text, (cause.suspect.service, *names))
     if cause.is_confirmed:
         # Only the first sentence is confirmed. Any further one may be an inference.
-        first, stop, rest = capitalize_first(cause.suspect.text).partition(". ")
+        first, stop, rest = text.partition(". ")
         return f"{first} (confirmed){stop}{rest}"
     doubt = "" if cause.is_sure else "; the evidence is weak"
-    return f"{capitalize_first(cause.suspect.text)} (suspected{doubt})"
+    return f"{text} (suspected{doubt})"
 
 
 def describe_reason(evidence: HypothesisEvidence) -> str:

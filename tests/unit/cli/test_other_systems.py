@@ -54,7 +54,7 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
     ).stdout
     told = {it.partition("\n")[0]: it for it in said.split("$ ")}
 
-    assert "Payments crashed" in told[commands[0]]
+    assert "payments crashed" in told[commands[0]]
     assert "restarted payments" in told[commands[1]].lower()
     assert "= 0" in told[commands[2]]
     assert "closed        shop/payments#1" in told[commands[3]]

@@ -69,7 +69,7 @@ def test_the_answer_names_cause_repair_and_evidence(
     assert ask(run, "why did payments fail?") == 0
 
     said = capsys.readouterr().out
-    assert "Payments crashed" in said
+    assert "payments crashed" in said
     assert "(suspected)" in said
     assert "Restart payments" in said
     assert "applied, and it helped" in " ".join(said.split())
@@ -308,7 +308,7 @@ def test_the_service_in_the_question_is_described_first(
 
     assert ask(run, "is redis well?") == 0
 
-    assert "Redis is ok: " in capsys.readouterr().out.split("\n\n")[1]
+    assert "redis is ok: " in capsys.readouterr().out.split("\n\n")[1]
 
 
 def test_diagnosed_incidents_rank_before_those_that_resolved_themselves() -> None:

@@ -114,7 +114,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("did catalog recover on its own?", "Incident Commander restarted catalog"),
         ("how did the payments incident end?", "Anna responded to the incident"),
         ("wie wurde payments beendet?", "Anna responded to the incident"),
-        ("is there a runbook for payments?", "None of your runbooks matches. Payments: renew"),
+        ("is there a runbook for payments?", "None of your runbooks matches. payments: renew"),
         (
             "what happened between 3 and 4 on tuesday?",
             "catalog crashed (suspected). The incident ended",
@@ -135,7 +135,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("could anything be broken right now?", "The disk of inventory is full"),
         ("what did 2.4.1 break?", "payments could not log in to its database"),
         ("when did 2.4.1 go live?", "a new release of payments (2.4.0 → 2.4.1)"),
-        ("did v2.4.1 cause problems?", "Payments could not log in to its database"),
+        ("did v2.4.1 cause problems?", "payments could not log in to its database"),
         (
             "did 2.4.1 break anything on tuesday?",
             "The ledger has no incident about payments on Tuesday",
@@ -158,7 +158,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ),
         ("what failed most often?", "by the service that caused them: inventory 1, cart 1, "),
         ("what was the most recent incident?", "The disk of inventory is full"),
-        ("which runbook should I use?", "None of your runbooks matches. Inventory: free space"),
+        ("which runbook should I use?", "None of your runbooks matches. inventory: free space"),
         ("did we roll anything back this week?", ": restarted catalog, on 2026-03-10 at 03:12; "),
         ("what happened while I slept?", "The disk of inventory is full"),
         # There is no data from before the first entry.

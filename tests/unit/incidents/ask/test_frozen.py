@@ -58,4 +58,4 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
     assert said.split("\n\n")[1].startswith("All automation is frozen")
     cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents voted for it" in line]
     assert len(cited) == len(set(cited)) == 2
-    assert said.count("Payments crashed (suspected).") == 1
+    assert said.count("payments crashed (suspected).") == 1

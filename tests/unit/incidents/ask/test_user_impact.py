@@ -119,7 +119,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., 
     [
         ("how long was the site down on monday?", "User requests failed for 23 min 58 s, on "),
         ("why is payments down?", "No incident about payments is open. On 2026-03-09 at 14:05: "),
-        ("why did payments fail?", "On 2026-03-09 at 14:05: Payments could not log in"),
+        ("why did payments fail?", "On 2026-03-09 at 14:05: payments could not log in"),
         (
             "why did the site go down yesterday?",
             "2 incidents with user impact yesterday, all resolved",

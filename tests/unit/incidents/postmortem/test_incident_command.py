@@ -61,7 +61,7 @@ def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFix
     for name in ("1", "#1", CHECKOUT):
         assert incident("show", name, "--run-dir", run) == 0
         assert capsys.readouterr().out.startswith(
-            f"Checkout requests failed for 13 s: payments crashed (suspected)  ({CHECKOUT}, Resolved)"
+            f"checkout requests failed for 13 s: payments crashed (suspected)  ({CHECKOUT}, Resolved)"
         )
 
 

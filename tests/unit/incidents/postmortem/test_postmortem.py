@@ -95,7 +95,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
     it = told(fixed_crash(), tmp_path)
 
     assert it.summary == (
-        "Checkout requests failed for 13 s: payments crashed (suspected). "
+        "checkout requests failed for 13 s: payments crashed (suspected). "
         "Incident Commander detected the failure after 2.0 s and restarted payments automatically, so nobody had to act."
     )
     assert it.began_ms == BEGAN_MS
@@ -113,7 +113,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
 def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
     it = told(fixed_crash(probe=False), tmp_path)
 
-    assert it.summary.startswith("Payments crashed (suspected). Incident Commander restarted")
+    assert it.summary.startswith("payments crashed (suspected). Incident Commander restarted")
     assert it.times.notice_ms is None
     assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
@@ -385,7 +385,7 @@ def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None
     assert "I restarted postgres by hand" in it.summary
     assert it.tries[0].outcome == "applied, but it did not help"
     assert it.times.mend_ms is None
-    assert "Payments stopped responding (suspected; the evidence is weak)" in text
+    assert "payments stopped responding (suspected; the evidence is weak)" in text
     assert "Find the root cause, which the agents did not identify" in text
     assert "nobody had to act" not in text
 
@@ -527,7 +527,7 @@ def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
         it, DocumentFormat.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks"
     )
 
-    assert text.startswith("Dear payments team, Checkout requests failed for 13 s")
+    assert text.startswith("Dear payments team, checkout requests failed for 13 s")
     assert "It cost $5." in text
     assert "- [ ] Find out why payments crashed" in text
 

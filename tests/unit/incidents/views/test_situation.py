@@ -89,7 +89,7 @@ def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
     trouble = only(asking())
 
     assert (trouble.title, trouble.stage) == (
-        "Payments crashed (suspected)",
+        "payments crashed (suspected)",
         NotificationStage.ASKS,
     )
     assert trouble.do == "Approval required: restart payments"
@@ -189,7 +189,7 @@ def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> No
 
     (end,) = closed_incident_summaries(harness.council, None, feelings)
 
-    assert end.title == "Payments crashed (suspected)"
+    assert end.title == "payments crashed (suspected)"
     assert LIE not in str((found, end))
 
 
@@ -267,7 +267,7 @@ def test_an_incident_that_covers_others_names_them() -> None:
     trouble = only(harness)
     row = Projection(harness.council, SlidingWindow(MANIFEST)).state(1_000).incident
 
-    assert trouble.title == "Payments crashed (suspected) (and 1 more service)"
+    assert trouble.title == "payments crashed (suspected) (and 1 more service)"
     assert facts(trouble)["Also affected"] == "cart"
     assert row is not None
     assert row.title == "payments crashed, cart"

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.types import FaultKind
-from engine.summary.formatting import headline
+from engine.summary.formatting import headline, short_headline
 from engine.summary.model import IncidentSummary, PrecedingChange, SuspectedCause, UserImpact
 
 OPEN = IncidentSummary("shop/orders#1", "open", "orders")
@@ -26,7 +26,7 @@ def test_a_bad_release_is_named_with_its_version() -> None:
     ("kind", "finding", "text"),
     [
         (FaultKind.BAD_DEPLOY, OrchestratorFindingKind.ENDS, "The new release of orders fails: "),
-        (FaultKind.ERRORS, OrchestratorFindingKind.SHUTS_OUT, "Orders is unreachable: "),
+        (FaultKind.ERRORS, OrchestratorFindingKind.SHUTS_OUT, "orders is unreachable: "),
     ],
 )
 def test_pods_that_get_no_requests_are_not_said_to_return_errors(
@@ -41,7 +41,7 @@ def test_pods_that_get_no_requests_are_not_said_to_return_errors(
 
 
 def test_an_unknown_cause_is_stated() -> None:
-    assert headline(OPEN) == "Orders is unhealthy; cause unknown"
+    assert headline(OPEN) == "orders is unhealthy; cause unknown"
     assert headline(replace(OPEN, subject=EXTERNAL_CALLER)) == "User requests fail; cause unknown"
 
 
@@ -53,7 +53,7 @@ def test_after_users_recover_the_cause_is_in_the_past_tense() -> None:
     )
 
     assert headline(summary) == (
-        "Checkout requests succeed again; they failed because the disk of postgres was full (suspected)"
+        "checkout requests succeed again; they failed because the disk of postgres was full (suspected)"
     )
 
 
@@ -62,7 +62,7 @@ def test_a_database_is_not_said_to_log_in_to_itself() -> None:
     cause = SuspectedCause("db", FaultKind.REFUSED, is_sure=True, line=line, is_stateful=True)
 
     assert headline(replace(OPEN, suspects=(cause,))) == (
-        "Db refuses the login of a client (suspected)"
+        "db refuses the login of a client (suspected)"
     )
 
 
@@ -76,5 +76,20 @@ def test_the_orchestrators_reason_for_a_hang_outranks_a_log_line() -> None:
     )
 
     assert headline(replace(OPEN, suspects=(cause,))) == (
-        "Web is not responding: Container web-2 is stopped by a signal (suspected)"
+        "web is not responding: Container web-2 is stopped by a signal (suspected)"
     )
+
+
+@pytest.mark.parametrize(
+    "summary",
+    [
+        replace(OPEN, suspects=(SuspectedCause("nginx", FaultKind.CRASH, is_sure=True),)),
+        replace(OPEN, signs=("nginx is logging errors",), anomalous_services=("nginx",)),
+        replace(OPEN, signs=("nginx→orders traffic is outside the normal range",)),
+        replace(OPEN, subject="nginx", declared_title="nginx is slow", declared_by="ana"),
+        replace(OPEN, subject="nginx-app1", subject_label="nginx on app1"),
+    ],
+)
+def test_a_name_keeps_its_spelling_at_the_start(summary: IncidentSummary) -> None:
+    assert headline(summary).startswith("nginx")
+    assert short_headline(summary).startswith("nginx")

@@ -147,7 +147,7 @@ def test_a_previous_cause_needs_less_confidence() -> None:
 
     assert (
         headline(build_summary(harness.council.incidents[key], harness.council))
-        == "Payments crashed (suspected)"
+        == "payments crashed (suspected)"
     )
 
 
@@ -245,7 +245,7 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     told_later = past.postmortem(CHECKOUT)
     assert [capitalize_first(it.title) for it in past.all()] == [over]
     assert told_later.summary.startswith(f"{over} (suspected). ")
-    assert told_later.tasks[0].text.startswith(f"Payments: {do[0].lower()}{do[1:]}.")
+    assert told_later.tasks[0].text.startswith(f"payments: {do[0].lower()}{do[1:]}.")
     assert told_later.cause.suspect is not None
     assert told_later.cause.suspect.told == cause
     assert any(over[1:] in it.text for it in told_later.timeline if "suspected" in it.text)
@@ -501,7 +501,7 @@ def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
         is_bad = second < 4
         feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
     ((trouble,), _alarms) = troubles(harness.council, None, {}, feelings=feelings)
-    assert trouble.title == "Checkout requests succeed again; the cause of the failure is unknown"
+    assert trouble.title == "checkout requests succeed again; the cause of the failure is unknown"
     harness.recover()
 
     (end,) = closed_incident_summaries(harness.council, None, feelings)
