@@ -41,6 +41,7 @@ from engine.summary.formatting import (
     follow_up_task,
     format_time_span,
     format_user_share,
+    service_names,
     short_headline,
     strip_measurements,
     with_repeat_counts,
@@ -181,7 +182,9 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
             lasted = f" in {format_time_span(felt.lasted_ms)}" if felt.lasted_ms else ""
             return capitalize_first(f"{losses}{lasted}")
         text = "; ".join(filter(None, (impact, losses if felt.failed or not impact else "")))
-        return capitalize_first(text or "the impact on users was not measured")
+        return capitalize_first(
+            text or "the impact on users was not measured", service_names(summary)
+        )
     if not impact and context.why_uncounted:
         return f"Unknown: {context.why_uncounted}"
     if not impact and not context.measures_users:
@@ -198,13 +201,13 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     lasted_ms = (context.now_ms - since_ms) // MINUTE_MS * MINUTE_MS if since_ms else 0
     if lasted_ms > 0 and not summary.felt.well_since_ms:
         impact += f"; this began {format_time_span(lasted_ms)} ago"
-    return capitalize_first(impact)
+    return capitalize_first(impact, service_names(summary))
 
 
 def _cause(summary: IncidentSummary) -> str:
     cause = summary.cause
     if cause is not None and cause.is_requested_undo:
-        return capitalize_first(describe_problem(summary))
+        return capitalize_first(describe_problem(summary), service_names(summary))
     if cause is not None:
         return f"{'Confirmed' if cause.is_confirmed else 'Suspected'}: {describe_problem(summary)}"
     if not summary.suspects:
