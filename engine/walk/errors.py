@@ -7,6 +7,7 @@ import errno
 import re
 from collections import Counter
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import NamedTuple, cast
 
 import msgspec
@@ -17,6 +18,8 @@ from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
 MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
+MAX_WEIGHED_LINES = 2_048
+"""The walks of an incident read the same lines every few seconds. This many weights are cached."""
 _SEVERE_WEIGHT = 4
 RELAYED = re.compile(r"in stderr|AH01071")
 """A line in a proxy's log that a FastCGI application wrote to its standard error."""
@@ -196,6 +199,7 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     return LoggedError(line, number, paths, addresses, source, is_visitors)
 
 
+@lru_cache(MAX_WEIGHED_LINES)
 def _weight(line: str) -> int:
     if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
         return 0

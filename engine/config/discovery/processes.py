@@ -18,7 +18,7 @@ from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, 
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, read
 from engine.core.io.service_files import read_end
-from engine.core.procfs.read import read_tcp_lines
+from engine.core.procfs.read import read_children, read_tcp_lines
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.discovered import (
     DiscoveredLog,
@@ -143,8 +143,7 @@ def _process_tree(first: int, proc: Path = PROC) -> tuple[int, ...]:
     rest = [first]
     while rest and len(found) < MAX_PROCESSES:
         found.append(pid := rest.pop())
-        for children in (proc / str(pid)).glob("task/*/children"):
-            rest += map(int, _text(children).split())
+        rest += read_children(pid, proc)
     return tuple(found)
 
 

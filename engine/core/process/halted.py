@@ -1,10 +1,9 @@
 """Process trees in ``/proc``, and detection of processes that a signal has stopped."""
 
-import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine.core.procfs.read import PROC, read_process_state
+from engine.core.procfs.read import PROC, read_children, read_process_state
 
 __all__ = ["is_halted", "is_stopped", "tree_of"]
 
@@ -36,9 +35,6 @@ def tree_of(
         if not rest:
             return
         pid = rest.pop(0)
-        started: list[int] = []
-        with contextlib.suppress(OSError):  # It has exited.
-            for children in (proc / str(pid)).glob("task/*/children"):
-                started += map(int, children.read_text().split())
+        started = read_children(pid, proc)
         rest += started
         yield pid, bool(started)

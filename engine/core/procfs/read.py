@@ -26,6 +26,8 @@ MAX_STAT_BYTES = 4_096
 """Enough for a process's ``stat`` file: a name and about 50 numbers of up to 20 digits."""
 MAX_HOST_STAT_BYTES = 4 << 20
 """Enough for ``/proc/stat``, which has a line for each CPU and a number for each interrupt."""
+MAX_THREADS = 4_096
+"""The children of further threads of one process are not read, because each thread costs a file."""
 MAX_TCP_ROWS = 100_000
 """Default number of rows read from each table. The kernel lists listening sockets first."""
 MAX_TCP_ROW_LENGTH = 512
@@ -45,6 +47,17 @@ def read_process_stat(pid: int | str, root: Path = PROC) -> ProcessStat | None:
 def read_process_state(pid: int | str, root: Path = PROC) -> str | None:
     """Return only the state letter of a process."""
     return parse_process_state(_read_start(f"{root}/{pid}/stat"))
+
+
+def read_children(pid: int, root: Path = PROC) -> list[int]:
+    """Return the processes that any thread of a process has started."""
+    tasks, found = f"{root}/{pid}/task", list[int]()
+    with suppress(OSError):
+        for thread in os.listdir(tasks)[:MAX_THREADS]:  # noqa: PTH208 -- names alone, and many
+            listed = _read_start(f"{tasks}/{thread}/children")
+            # The size limit may have cut the last number.
+            found += map(int, listed.split()[: -1 if len(listed) == MAX_STAT_BYTES else None])
+    return found
 
 
 def read_all_process_stats(root: Path = PROC) -> Iterator[ProcessStat]:

@@ -48,6 +48,13 @@ def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> P
 def _first_problem(
     root: Path, user: User, parts: Sequence[str], *, writes: bool
 ) -> tuple[PathProblem | None, Path]:
+    # Each test as another user costs a fork, so one test of the whole path comes first.
+    path = Path(*parts)
+    target = root / path
+    if os.access(target, os.F_OK) and _allows(
+        root, user, path, os.F_OK if target.is_socket() else os.R_OK
+    ):
+        return _write_problem(root, user, path) if writes else None, path
     path = Path()
     for part in parts:
         if not _allows(root, user, path, os.X_OK):

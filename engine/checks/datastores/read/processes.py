@@ -11,7 +11,7 @@ import msgspec
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.settings import StoreType
-from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.read import read_children, read_tcp_sockets
 from engine.core.procfs.tcp import TcpState, decode_address
 
 MAX_PROCESSES = 512
@@ -72,16 +72,8 @@ def process_tree(pid: int, max_depth: int = 8, skip: Collection[int] = ()) -> It
     for current, depth in pending:
         yield current
         if depth < max_depth and len(pending) < MAX_PROCESSES:
-            children = [it for it in _children(current) if it not in skip]
+            children = [it for it in read_children(current) if it not in skip]
             pending += [(it, depth + 1) for it in children[: MAX_PROCESSES - len(pending)]]
-
-
-def _children(pid: int) -> list[int]:
-    try:
-        threads = [it.name for it in Path(f"/proc/{pid}/task").iterdir()][:MAX_PROCESSES]
-    except OSError:
-        return []
-    return [int(it) for tid in threads for it in proc_text(pid, f"task/{tid}/children").split()]
 
 
 def find_server(service: ServiceTarget, others: Sequence[ServiceTarget]) -> ServerProcess | None:
