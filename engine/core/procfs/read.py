@@ -26,6 +26,8 @@ MAX_STAT_BYTES = 4_096
 """Enough for a process's ``stat`` file: a name and about 50 numbers of up to 20 digits."""
 MAX_HOST_STAT_BYTES = 4 << 20
 """Enough for ``/proc/stat``, which has a line for each CPU and a number for each interrupt."""
+MAX_VMSTAT_BYTES = 32 << 10
+"""Enough for ``/proc/vmstat``, which has about 200 short lines."""
 MAX_THREADS = 4_096
 """The children of further threads of one process are not read, because each thread costs a file."""
 MAX_TCP_ROWS = 100_000
@@ -58,6 +60,13 @@ def read_children(pid: int, root: Path = PROC) -> list[int]:
             # The size limit may have cut the last number.
             found += map(int, listed.split()[: -1 if len(listed) == MAX_STAT_BYTES else None])
     return found
+
+
+def read_oom_kills(root: Path = PROC) -> int | None:
+    """Return how many processes the kernel has killed for lack of memory, in any container."""
+    with suppress(OSError, ValueError), (root / "vmstat").open("rb") as file:
+        return int(file.read(MAX_VMSTAT_BYTES).partition(b"\noom_kill ")[2].partition(b"\n")[0])
+    return None
 
 
 def read_all_process_stats(root: Path = PROC) -> Iterator[ProcessStat]:

@@ -1,5 +1,6 @@
 """Reading of the state of supervisord programs, with one request for all of them."""
 
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -8,7 +9,9 @@ from xmlrpc.client import Fault
 from msgspec.structs import replace
 
 from engine.core.lifecycle import Who
+from engine.core.procfs.read import read_oom_kills
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.oom_kills import OomKillMatcher
 from engine.remediation.orchestrators.release_links import live_release
 from engine.remediation.orchestrators.status_parsing import (
     UNKNOWN_SIGNAL,
@@ -34,6 +37,9 @@ def source(_binding: Supervisord) -> tuple["ProgramReader", Sequence[str]]:
 class ProgramReader:
     """Reads the state of all monitored programs of one supervisord."""
 
+    def __init__(self) -> None:
+        self._kills = OomKillMatcher()
+
     async def look(
         self, bindings: Mapping[str, Supervisord]
     ) -> dict[str, ObservedState | StateUnavailableError]:
@@ -52,11 +58,18 @@ class ProgramReader:
         if not isinstance(infos, list) or not all(isinstance(it, Mapping) for it in infos):
             raise StateUnavailableError(f"{first.socket} returned an invalid supervisord response")
         named = {name: it for it in infos for name in names_of(it)}
-        return {
+        self._kills.record_count(read_oom_kills(), time.monotonic())
+        states = {
             service: await _state(it, named[it.program])
             if it.program in named
             else _unknown_program_error(it, infos)
             for service, it in bindings.items()
+        }
+        return {
+            service: self._kills.with_exit_reason(service, it)
+            if isinstance(it, ObservedState)
+            else it
+            for service, it in states.items()
         }
 
 
