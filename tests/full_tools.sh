@@ -10,7 +10,7 @@ fail() { echo "make test-full: $*" >&2; exit 1; }
 # Prints the package of each PROGRAM[=PACKAGE] that is not installed.
 missing() { for it in "$@"; do command -v "${it%=*}" >/dev/null || echo "${it#*=}"; done; }
 
-debian=$(missing dockerd=docker.io containerd runc systemctl=systemd pkcheck=polkitd ip=iproute2 iptables \
+debian=$(missing dockerd=docker.io containerd runc systemctl=systemd pkcheck=polkitd ip=iproute2 iptables nft=nftables \
   mariadbd=mariadb-server rabbitmq-server pgbouncer nginx=nginx-light apache2=apache2-bin caddy haproxy victoria-metrics chromium \
   git git-lfs sqlite3 setfacl=acl logrotate mkfs.btrfs=btrfs-progs node=nodejs npm jcmd=default-jdk-headless "$@")
 if [ -n "$debian" ]; then
