@@ -17,6 +17,8 @@ vhost wiki 6081
 # The simulated visitor finds a form's token only if the value directly follows the name.
 echo "sub_filter 'name=\"wpLoginToken\" type=\"hidden\"' 'type=\"hidden\" name=\"wpLoginToken\"';" >/etc/nginx/conf.d/token.conf
 echo 'proxy_set_header Accept-Encoding "";' >>/etc/nginx/proxy_params
+# The visitor cannot resolve the site's name, so redirects must be relative.
+printf 'absolute_redirect off;\nproxy_redirect http://wiki.example.test/ /;\n' >>/etc/nginx/proxy_params
 echo 'Listen 127.0.0.1:8080' >/etc/apache2/ports.conf
 cat >/etc/apache2/sites-available/wiki.conf <<'CONF'
 <VirtualHost *:8080>
