@@ -7,6 +7,8 @@ import msgspec
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import IncidentKey
 
+_FIRST_SEEN = "first seen"
+"""Key for the time from which an incident's age counts. A wait restarts the timer of a status."""
 _SHEDDING_ENDED = "let in"
 """Key for the time at which an attempt stopped shedding load. It is stored like a status."""
 _AWAITING_STARTUP = "comes back"
@@ -30,6 +32,7 @@ class Stopwatch:
 
     def entered(self, incident: IncidentLifecycleState, now: Now) -> Now:
         """Return when the incident entered its current status, recording ``now`` on the first call."""
+        self._since.setdefault((incident.key, 0, _FIRST_SEEN), now)
         return self._since.setdefault(_stage(incident), now)
 
     def certified_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
