@@ -572,5 +572,9 @@ class AgentPlanner:
                 suspects_of(incident), incident, now
             ):
                 continue
+            # A new attempt would restart the check for recovery, and end in a needless page.
+            is_early = step is IncidentStep.PLAN and waited_ms < after_ms + TRAFFIC_CLEARS_MS
+            if is_early and self._endings.is_recovering(incident, entered_ms, now.unix_ms):
+                continue
             if self._once("elapsed", incident.key, str(attempt.number), str(step)):
                 yield StepTimedOut(incident.key, attempt.number, step)

@@ -53,6 +53,12 @@ def test_the_answer_comes_from_the_telemetry_and_not_from_the_recorded_ledger():
     assert replay(blind).first_plan != replay(recording).first_plan
 
 
+def test_an_outage_that_ends_without_a_known_cause_is_not_escalated_afterwards():
+    outcome = replay(read_recording(RECORDINGS_DIR / "forge" / "gitea-restart.json.xz"))
+    assert outcome.notifications
+    assert not [it for it in outcome.notifications if "Escalated" in it.headline]
+
+
 ACCEPTED = ReplayScore(
     first_plan="restart-service db",
     opened_s=4,
