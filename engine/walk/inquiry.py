@@ -106,8 +106,12 @@ class Inquiry:
             self.steps.append(Step(f"{name} is running", StepResult.PASSED))
         for error in (*own, *earlier)[:MAX_ERRORS]:
             is_first = symptom.is_failing and error in own[:1]
+            mark = len(self.steps)
             cause = self._test_error(service, error, "logs", is_first=is_first)
-            yield cause if cause and (error in own or cause.is_confirmed) else None
+            if error in own or (cause and cause.is_confirmed):
+                yield cause
+            else:
+                del self.steps[mark:]  # An earlier error that proves nothing is no failed hop.
         yield from self._own_listeners(service)
         for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():
             cause = self._test_call(name, address)

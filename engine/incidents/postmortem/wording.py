@@ -76,7 +76,7 @@ _REASONS = {
     SignalKind.LATENCY: "requests {asked} were slow",
     SignalKind.TRAFFIC: "the request rate {asked} changed",
     SignalKind.LIVENESS: "{service} was down or not responding",
-    SignalKind.RELEASE: "a new release of {service} had been deployed",
+    SignalKind.RELEASE: "a change to {service} had been deployed",
     SignalKind.LOGS: "{service} logged a related line",
     SignalKind.ALERT: "an alert about {service} fired",
     SignalKind.QUEUE: "the queue of {service} was longer than usual",

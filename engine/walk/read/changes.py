@@ -7,9 +7,10 @@ import stat
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
-from engine.checks.datastores.read.processes import path_in_root
+from engine.checks.datastores.read.processes import path_in_root, proc_text, process_tree
 from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago
@@ -19,6 +20,8 @@ _NOT_SEARCHED = frozenset(
     {".git", "__pycache__", "cache", "log", "logs", "tmp", "temp", "sessions"}
 )
 _WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$|/var/log/")
+MAX_WORKERS = 4
+_WRITABLE_MAPPING = re.compile(r" rw-s [^/\n]*(/.*)")
 _ROTATED = re.compile(r"[.-]\d+(?:\.\w+)?$")
 _SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?:/\w+)?|s?bin|lib)")
 _PACKAGE_LISTS = Path("/var/lib/dpkg/info")
@@ -48,6 +51,8 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
             if directory.startswith("/") and not _SHARED.fullmatch(directory.rstrip("/")):
                 pending.append(path_in_root(pid, directory))
     found = _recent_entries(list(dict.fromkeys(pending)), now_s - RECENT_S)
+    for path in _shared_memory(pid) if found else ():
+        found.pop(f"{root}{path}", None)
     changed: list[ChangedFile] = []
     for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
         shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
@@ -58,6 +63,12 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
             what = "deleted" if missing else "a file was deleted or renamed"
             changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
     return changed
+
+
+def _shared_memory(pid: int) -> Iterator[str]:
+    """Yield the files that a process or its first workers have mapped for writing."""
+    for it in islice(process_tree(pid), MAX_WORKERS):
+        yield from _WRITABLE_MAPPING.findall(proc_text(it, "maps"))
 
 
 def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_result]:

@@ -1,5 +1,6 @@
 """Walks against real sockets, files and processes. A small server in this process is the proxy."""
 
+import mmap
 import os
 import signal
 import socket
@@ -20,6 +21,7 @@ from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind
 from engine.walk.model import WalkedService
 from engine.walk.printing import walk_lines
+from engine.walk.read.changes import changed_files
 from engine.walk.read.logs import file_lines
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service, walk_site
@@ -114,6 +116,19 @@ def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(
     subprocess.run(lines[5].removeprefix("Next: "), shell=True, check=True)
     machine.status = 401
     assert machine.walk().state is Availability.UNKNOWN
+
+
+def test_an_earlier_error_that_proves_nothing_is_no_failed_hop(machine):
+    machine.log.write_text("completed GET /healthz for 127.0.0.1:1, 404 Not Found in 35ms\n")
+    assert not [it for it in walk_lines(machine.walk()) if "healthz" in it]
+
+
+def test_a_file_that_a_process_has_mapped_for_writing_is_no_change(tmp_path):
+    (tmp_path / "app.conf").write_text("port 80")
+    (tmp_path / "counters").write_bytes(bytes(64))
+    with (tmp_path / "counters").open("r+b") as file, mmap.mmap(file.fileno(), 0):
+        found = changed_files(os.getpid(), [str(tmp_path)])
+    assert [it.path for it in found] == [f"{tmp_path}/app.conf"]
 
 
 def test_a_static_site_without_a_front_page_does_not_need_its_scripts(machine):
