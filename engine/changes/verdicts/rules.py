@@ -133,6 +133,10 @@ def judge(readings: ChangeReadings, own: AgentEvidence, now_ms: int) -> Judgemen
     tests += [_test(it, it, ready_ms)._replace(is_probe=True) for it in own.probes]
     if (leak := judge_leak(readings, is_out_of_memory=own.is_out_of_memory)) is not None:
         return leak
+    is_early_exit = own.has_crashed and not own.is_up and readings.first_run_ms < WORKED_MS
+    if is_early_exit and own.is_out_of_memory:
+        # A fast leak shows no trend, and its requests succeed until the kill. Only the exit counts.
+        tests = []
     harm = _harm(readings, own, tests, ready_ms, now_ms)
     if harm is not None or any(Course.RAISED_LATER in (it.errors, it.latency) for it in tests):
         excuse = _excuse(readings, own, tests, harm)

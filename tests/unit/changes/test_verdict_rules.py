@@ -309,3 +309,17 @@ def test_timeouts_count_against_a_release_once_its_start_is_confirmed() -> None:
     )
     assert starting.verdict is None
     assert (started.verdict, started.reason) == (ChangeVerdict.UNHEALTHY, Reason.ERRORS)
+
+
+@pytest.mark.parametrize(("worked_s", "is_blamed"), [(20, True), (44, False)])
+def test_an_early_oom_kill_is_blamed_although_requests_succeeded_first(worked_s, is_blamed):
+    machine = Machine(0, per_s=30)
+    machine.deploy()
+    machine.run(worked_s)
+    machine.pids, machine.traffic.respond = (), lambda _route, _age_s: (502, 1)
+    machine.run(30)
+    killed = AgentEvidence(is_up=False, has_crashed=True, is_out_of_memory=True)
+
+    found = judge(machine.readings[-1], killed, machine.now_ms)
+
+    assert (found.verdict is ChangeVerdict.UNHEALTHY) is is_blamed
