@@ -225,7 +225,10 @@ class Player:
             elif served and now >= calm_at:
                 return
             await asyncio.sleep(POLL_S)
-        problem = "an incident is open" if self._responder.has_open_incident else "visits fail"
+        newest = {it.journey: it for it in self._visitors.since(since)}.values()
+        failing = ", ".join(f"{it.journey}: {it.result}" for it in newest if it.failed)
+        is_open = self._responder.has_open_incident
+        problem = "an incident is open" if is_open else f"visits fail ({failing or 'at times'})"
         raise HarnessError(f"{problem} after {RECOVERY_TIMEOUT_S:.0f} s without a fault")
 
     async def _wait(self, condition: Callable[[], bool], timeout_s: float) -> bool:
