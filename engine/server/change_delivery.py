@@ -4,7 +4,6 @@ Agents may not subscribe to these subjects, so they never receive a diff.
 """
 
 import asyncio
-from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -12,7 +11,6 @@ import msgspec
 
 from engine.changes.machine.subjects import HOST
 from engine.changes.model import Change
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import digest_of, encode
 from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
@@ -20,7 +18,10 @@ from engine.core.types import Digest, Policy
 from engine.stream.queries import Diagnostics, QueryFailed
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from engine.changes.runner import ChangeRecorder
+    from engine.consensus.cluster.fleet_manifest import Manifest
 
 ENGINE_SUBJECT = "changelog.engine"
 MAX_BATCH_BYTES = 256 << 10
