@@ -294,16 +294,28 @@ class Inquiry:
             return replace(rule, services=involved, is_new=is_new)
         subject = CheckedObject("path" if address.path else "address", name)
         for server in servers:
-            if number == errno.ENOENT and server.is_running:
-                summary = f"{server.name} listens on {name}, but that file no longer exists."
-                restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
-                return Cause(True, subject, summary, restart, involved, True, LOST_LISTENER.id)
+            is_missing = number == errno.ENOENT and server.is_running
+            if is_missing and (cause := self._why_no_socket(caller, server, address)):
+                return replace(cause, services=tuple(dict.fromkeys((*cause.services, *involved))))
             summary = f"{server.name} should listen on {name}, but accepts no connection."
             return self.ask(server.name) or Cause(False, subject, summary, services=involved)
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
             return Cause(True, subject, summary, services=involved)
         return self._why_nothing_listens(caller, address, subject)
+
+    def _why_no_socket(self, caller: str, server: WalkedService, address: Address) -> Cause | None:
+        """Explain the missing socket file of a service that its manager reports as running."""
+        name = server.name
+        # The map keeps the listeners of a process that has exited, as in a crash loop.
+        if not self._system.holds_listener(name, address):
+            return self._why_idle(server) if errors_in(self._system.last_lines(name)) else None
+        if not self._system.seems_broken(caller, address):
+            return None  # The service has created the file since the connection failed.
+        summary = f"{name} listens on {address.path}, but that file no longer exists."
+        restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
+        subject = CheckedObject("path", address.path)
+        return Cause(True, subject, summary, restart, (name,), True, LOST_LISTENER.id)
 
     def _is_held(self, caller: str, address: Address) -> bool:
         return self._system.holder(caller, address.port) is not None

@@ -239,6 +239,10 @@ class System(Protocol):
         """Return for how long a service's first process has run, or 0 if it has ended."""
         ...
 
+    def holds_listener(self, service: str, address: Address) -> bool:
+        """Check whether a current process of a service listens on an address."""
+        ...
+
     def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port in a service's network."""
         ...

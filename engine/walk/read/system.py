@@ -30,6 +30,7 @@ from engine.checks.datastores.read.sockets import socket_in_network
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.host.read import proc
+from engine.checks.mapping.read.services import SocketSample
 from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
@@ -40,7 +41,7 @@ from engine.core.procfs.read import read_process_stat
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local
+from engine.walk.addresses import is_local, is_same
 from engine.walk.firewall import BlockingRule
 from engine.walk.model import (
     Cause,
@@ -232,6 +233,12 @@ class LocalSystem:
         found = next(filter(None, map(read_process_stat, self._services[service].pids[:1])), None)
         started_s = found.start_ticks / os.sysconf("SC_CLK_TCK") if found else math.inf
         return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - started_s)
+
+    def holds_listener(self, service: str, address: Address) -> bool:
+        """Check whether a current process of a service listens on an address."""
+        target = ServiceTarget(name=service, pids=self._services[service].pids)
+        listeners = SocketSample([target]).sockets[service].listeners
+        return any(is_same(address, it.address) for it in listeners)
 
     def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port."""

@@ -94,7 +94,7 @@ def test_without_failed_visits_only_a_new_problem_counts(host, monkeypatch):
 
 def test_a_socket_without_its_file_is_found_only_if_it_is_needed(host):
     Path(host.upstream.path).unlink()
-    store = WalkedService(name="db", pids=(host.pid,), listeners=(host.upstream,))
+    store = WalkedService(name="db", pids=(os.getpid(),), listeners=(host.upstream,))
 
     def walk(service):
         return walk_service("db", {"db": service}, LocalSystem({"db": service}, 1))

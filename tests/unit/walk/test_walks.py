@@ -205,3 +205,13 @@ def test_an_unknown_target_lists_the_known_ones():
     report = CheckReport(at_ms=0, system_map=SystemMap(sites=(Site("a.test", "proxy"),)))
     with pytest.raises(Malformed, match=r"Found: a\.test, app"):
         list(run_walks("https://b.test/", {"app": WalkedService(name="app")}, report, ()))
+
+
+@pytest.mark.parametrize("error", ["", "[ERROR] Could not grow the table space"])
+def test_a_socket_that_no_process_holds_is_no_lost_listener(machine, error):
+    machine.listener.close()
+    Path(machine.upstream.path).unlink()
+    machine.log.write_text(error)
+    cause = machine.walk().cause
+    assert not cause.is_confirmed
+    assert (error or "accepts no connection") in cause.summary
