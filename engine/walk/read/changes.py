@@ -5,12 +5,19 @@ import os
 import re
 import stat
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from engine.checks.datastores.read.processes import path_in_root, proc_text, process_tree
+from engine.checks.datastores.read.processes import (
+    MAX_DESCRIPTORS,
+    path_in_root,
+    proc_text,
+    process_tree,
+    status_numbers,
+)
+from engine.checks.host.read import proc
 from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago
@@ -22,6 +29,11 @@ _NOT_SEARCHED = frozenset(
 _WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$|/var/log/")
 MAX_WORKERS = 4
 _WRITABLE_MAPPING = re.compile(r" rw-s [^/\n]*(/.*)")
+_SETTINGS_OR_CODE = re.compile(
+    r"\.(?:conf|cfg|cnf|ini|toml|ya?ml|xml|properties|env|htaccess"
+    r"|php|inc|py|e?rb|pl|lua|sh|[cm]?js|ts|[jw]ar|twig|tm?pl|html)$"
+    r"|(?:conf|settings|package)[^/]*\.json$|/(?:bin|conf|config|etc)/"
+)
 _ROTATED = re.compile(r"[.-]\d+(?:\.\w+)?$")
 _SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?:/\w+)?|s?bin|lib)")
 _PACKAGE_LISTS = Path("/var/lib/dpkg/info")
@@ -51,8 +63,8 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
             if directory.startswith("/") and not _SHARED.fullmatch(directory.rstrip("/")):
                 pending.append(path_in_root(pid, directory))
     found = _recent_entries(list(dict.fromkeys(pending)), now_s - RECENT_S)
-    for path in _shared_memory(pid) if found else ():
-        found.pop(f"{root}{path}", None)
+    for path in list(_state_files(pid, found)) if found else ():
+        found.pop(path, None)
     changed: list[ChangedFile] = []
     for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
         shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
@@ -63,6 +75,28 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
             what = "deleted" if missing else "a file was deleted or renamed"
             changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
     return changed
+
+
+def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]:
+    """Yield the files that a service writes itself. A later change of owner or mode still counts."""
+    root, pids = f"/proc/{pid}/root", list(islice(process_tree(pid), MAX_WORKERS))
+    yield from (f"{root}{it}" for it in _shared_memory(pid))
+    opened = {path for it in pids for path in _open_for_writing(it)}
+    users = {uid for it in pids for uid in status_numbers(it, "Uid")} - {0}
+    for path, status in found.items():
+        name = path.removeprefix(root)
+        is_own = name in opened or (name.startswith("/var/lib/") and status.st_uid in users)
+        is_written = stat.S_ISREG(status.st_mode) and status.st_ctime <= status.st_mtime + 2
+        if is_own and is_written and not _SETTINGS_OR_CODE.search(name):
+            yield path
+
+
+def _open_for_writing(pid: int) -> Iterator[str]:
+    for number in proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS):
+        with suppress(OSError):
+            # The mode of the link shows how the file was opened.
+            if (link := Path(f"/proc/{pid}/fd/{number}")).lstat().st_mode & stat.S_IWUSR:
+                yield str(link.readlink())
 
 
 def _shared_memory(pid: int) -> Iterator[str]:

@@ -21,7 +21,7 @@ from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind
 from engine.walk.model import WalkedService
 from engine.walk.printing import walk_lines
-from engine.walk.read.changes import changed_files
+from engine.walk.read.changes import _state_files, changed_files
 from engine.walk.read.logs import file_lines
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service, walk_site
@@ -215,3 +215,20 @@ def test_a_socket_that_no_process_holds_is_no_lost_listener(machine, error):
     cause = machine.walk().cause
     assert not cause.is_confirmed
     assert (error or "accepts no connection") in cause.summary
+
+
+def test_a_file_that_a_process_has_open_for_writing_is_no_change(tmp_path):
+    (tmp_path / "rules").touch()
+    with (tmp_path / "index").open("w+b"), (tmp_path / "rules").open():
+        found = changed_files(os.getpid(), [str(tmp_path)])
+    assert [it.path for it in found] == [f"{tmp_path}/rules"]
+
+
+def test_only_a_services_own_data_in_var_lib_is_state(machine):
+    foreign, base = machine.log.stat(), f"/proc/{machine.pid}/root/var/lib/app"
+    os.chown(machine.log, NOBODY, NOBODY)
+    own = machine.log.stat()
+    os.utime(machine.log, (0, 0))
+    files = {"index": own, "app.ini": own, "copied": foreign, "restricted": machine.log.stat()}
+    found = {f"{base}/{name}": it for name, it in files.items()}
+    assert list(_state_files(machine.pid, found)) == [f"{base}/index"]
