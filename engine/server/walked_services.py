@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.mapping.collectors import MapCollector
-from engine.checks.mapping.read.settings import read_mentions
+from engine.checks.mapping.read.settings import read_argument_mentions, read_mentions
 from engine.checks.model import CheckReport, CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.traffic.collectors import TrafficCollector
@@ -21,7 +21,7 @@ from engine.remediation.orchestrators.accounts import account_of
 from engine.remediation.orchestrators.systemd.logs import recent_journal_line
 from engine.topology.builder import MapMemory
 from engine.topology.model import Route, Site
-from engine.walk.addresses import is_same
+from engine.walk.addresses import is_local, is_same
 from engine.walk.model import Cause, WalkedService
 
 
@@ -117,7 +117,10 @@ def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:
     listeners = tuple(at.address for it in mapped for at in it.listeners)
     known = [it.address for it in memory.addresses.get(name, ()) if it.callees != (name,)]
     # The map has no connection to an address on which nothing listens.
-    named = (it for pid in service.pids[:1] for it in sorted(read_mentions(pid)))
+    named = [it for pid in service.pids[:1] for it in sorted(read_mentions(pid))]
+    # A file of an unknown format may be misread, so only its local ports count.
+    guessed = (it for pid in service.pids[:1] for it in sorted(read_argument_mentions(pid)))
+    named += (it for it in guessed if it.port and is_local(it))
     ports = {it.port for it in listeners} - {0}
     calls = (*known, *(it for it in named if it.port not in ports and it not in listeners))
     own = [it for it in sites if it.proxy == name]

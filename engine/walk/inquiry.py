@@ -50,6 +50,8 @@ class Symptom(NamedTuple):
     processes: Mapping[str, Sequence[ProcessState]] = {}
     span_s: float = 0
     """The lines of this many last seconds belong to the visitors' failed requests."""
+    contacted: Sequence[Address] = ()
+    """The listeners that received a connection during the walk's own request."""
 
 
 class Inquiry:
@@ -126,8 +128,22 @@ class Inquiry:
             yield replace(cause, check="")
         if symptom.is_timeout:
             yield waits.own_wait(name, processes)
+        yield from self._unmapped_backends(name, proxy) if proxy and not own else ()
         if own or proxy or directory:
             yield unproven_cause(service, next(iter(own), None), self._system, directory)
+
+    def _unmapped_backends(self, name: str, proxy: str) -> Iterator[Cause | None]:
+        """Ask the services without a known caller that were contacted and logged an error.
+
+        A closed connection has no owner, so only its time ties it to the request.
+        """
+        for address in self._symptom.contacted:
+            for it in self.listening_at(address):
+                is_known = address in it.called_at or it.name in (proxy, *self._asked)
+                if not is_known and errors_in(self._symptom.lines.get(it.name, ())):
+                    detail = "inferred from a connection during the request"
+                    self.steps.append(Step(f"{name} → {address}", StepResult.PASSED, detail))
+                    yield suspected(self.ask(it.name))
 
     def _errors(self, name: str, proxy: str) -> tuple[list[LoggedError], list[LoggedError]]:
         """Return the errors that a service logged during the failure, and its other recent ones."""

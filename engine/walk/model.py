@@ -182,6 +182,8 @@ class Response(NamedTuple):
     """The new log lines, by service."""
     processes: Mapping[str, Sequence[ProcessState]]
     """The processes of each service while the request was pending. Empty if it was quick."""
+    contacted: Sequence[Address] = ()
+    """The listeners that received a new TCP connection during the request, from any client."""
 
 
 class System(Protocol):

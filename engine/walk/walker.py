@@ -89,7 +89,9 @@ def walk_site(
 def _symptom(response: Response, visits: FailedVisits | None) -> Symptom:
     if response.result.is_failure:
         is_timeout = response.result.status in _TIMEOUTS
-        return Symptom(True, is_timeout, response.lines, response.processes)
+        return Symptom(
+            True, is_timeout, response.lines, response.processes, contacted=response.contacted
+        )
     if visits is None:
         return Symptom(is_failing=False)
     is_timeout = visits.has_worked and visits.status in _TIMEOUTS

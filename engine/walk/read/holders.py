@@ -1,7 +1,7 @@
 """Finds the process that holds a port or the lock of a file."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -35,6 +35,17 @@ def open_ports(network_pid: int) -> list[int]:
     """Return the ports that listen beyond loopback in the network of process ``network_pid``."""
     rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
     return sorted({it.local_port for it in rows if not ip_address(it.local.host).is_loopback})
+
+
+def connections_to(network_pid: int, ports: Collection[int]) -> set[tuple[int, int]]:
+    """Return the server's and the client's port of each local connection to ``ports``, even in TIME_WAIT."""
+    found = set[tuple[int, int]]()
+    for row in read_tcp_sockets(network_pid, max_rows=MAX_TCP_ROWS) if ports else ():
+        local, remote = row.local, row.remote
+        # Only the end that closed first stays in the table.
+        ends = ((local, remote), (remote, local)) if local.host == remote.host else ()
+        found.update((server.port, client.port) for server, client in ends if server.port in ports)
+    return found
 
 
 def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:

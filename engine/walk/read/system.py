@@ -89,6 +89,9 @@ class LocalSystem:
     def request(self, page: PageTarget) -> Response:
         """Request a page, and collect what the services log and do meanwhile."""
         proxy, sizes, since_s = page.site.proxy, self._logs.mark(), time.time()
+        listeners = [at for it in self._services.values() for at in it.listeners if at.port]
+        ports = {it.port for it in listeners}
+        before = holders.connections_to(self._pid(proxy), ports)
         with ThreadPoolExecutor(1) as pool:
             probe = pool.submit(probe_page, page, self._pid(proxy), self.timeout_s)
             is_quick = wait([probe], PENDING_S).done
@@ -96,6 +99,7 @@ class LocalSystem:
             result = probe.result()
         if result.is_complete:
             return Response(result, {}, {})
+        new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
         time.sleep(LOG_DELAY_S)
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
         near = (proxy, *page.site.callees)
@@ -106,7 +110,7 @@ class LocalSystem:
             name: [it for it in found if not (at := _CLIENT.search(it)) or at[1] in own]
             for name, found in self._logs.since(names, sizes, since_s).items()
         }
-        return Response(result, lines, processes)
+        return Response(result, lines, processes, [it for it in listeners if it.port in new])
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""

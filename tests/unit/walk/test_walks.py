@@ -16,6 +16,7 @@ from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.core.codec import Malformed
 from engine.server.machine_walks import run_walks
+from engine.server.walked_services import walk_inputs
 from engine.topology.health import Availability
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind
@@ -37,9 +38,11 @@ class Machine:
         self.directory, self.pid, self.status, self.error = directory, pid, 500, ""
         self.log, self.calls, self.body, machine = directory / "app.log", (), b"", self
         self.log.write_text("OSError: an old error: No such file or directory: '/old'\n")
+        self.forward, self.others = lambda: None, {}
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
+                machine.forward()
                 with machine.log.open("a") as log:
                     print(machine.error, file=log)
                 self.send_response(machine.status)
@@ -62,7 +65,7 @@ class Machine:
         site = Site(
             "a.test", "proxy", ("a.test",), Address(*self.proxy.server_address), routes=(route,)
         )
-        services = {
+        services = self.others | {
             "proxy": WalkedService(name="proxy", pids=(self.pid,)),
             "app": WalkedService(
                 name="app",
@@ -232,3 +235,42 @@ def test_only_a_services_own_data_in_var_lib_is_state(machine):
     files = {"index": own, "app.ini": own, "copied": foreign, "restricted": machine.log.stat()}
     found = {f"{base}/{name}": it for name, it in files.items()}
     assert list(_state_files(machine.pid, found)) == [f"{base}/index"]
+
+
+@pytest.mark.parametrize(
+    ("is_contacted", "has_caller"), [(True, False), (True, True), (False, False)]
+)
+def test_a_closed_connection_leads_to_an_unmapped_backend(machine, is_contacted, has_caller):
+    (log := machine.directory / "origin.log").touch()
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        listeners = (Address(*server.getsockname()),)
+
+        def forward():
+            log.write_text("Fatal error: Call to undefined function arrray()\n")
+            if is_contacted:
+                with socket.create_connection(server.getsockname()):
+                    server.accept()[0].close()
+
+        machine.forward = forward
+        machine.others["origin"] = WalkedService(
+            name="origin",
+            pids=(machine.pid,),
+            listeners=listeners,
+            called_at=listeners * has_caller,
+            log_files=(str(log),),
+        )
+        text = "\n".join(walk_lines(machine.walk()))
+    assert ("Cause (suspected): origin reports" in text) == (is_contacted and not has_caller)
+
+
+def test_a_file_of_an_unknown_format_names_the_next_hop(tmp_path, monkeypatch):
+    monkeypatch.setattr("engine.checks.mapping.read.settings.SETTINGS_DIRECTORY", str(tmp_path))
+    (rules := tmp_path / "cache.rules").write_text("to http://127.0.0.1:8080\nsee http://a.test\n")
+    with subprocess.Popen(
+        ["/bin/cat", rules, "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as it:
+        it.stdout.readline()
+        services, _ = walk_inputs(
+            [WalkedService(name="cache", pids=(it.pid,))], CheckReport(at_ms=0), ()
+        )
+    assert services["cache"].calls == (Address("127.0.0.1", 8080),)

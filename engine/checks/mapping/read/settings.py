@@ -24,6 +24,7 @@ SETTINGS_DIRECTORY = "/etc"
 MAX_OWN_FILES = 16
 """The limit for the files in a service's own directory, which are read once a minute."""
 _OWN_FILE = re.compile(r"\.(?:conf|cfg?|cnf|ini|toml|ya?ml|properties)$")
+_ANY_FORMAT = re.compile(r"[\w/.-]+\.(?!key$|pem$|crt$)\w+")
 _DIRECTORY_NAME = re.compile(r"\w[\w.-]*")
 
 
@@ -38,6 +39,14 @@ def read_mentions(pid: int) -> frozenset[Address]:
         directory = str(Path(f"/proc/{pid}/cwd").readlink())
         lines += _lines(pid, (posixpath.join(directory, it) for it in (".env", *named[:MAX_FILES])))
     return mentioned_addresses(lines)
+
+
+def read_argument_mentions(pid: int) -> frozenset[Address]:
+    """Return the addresses in the files below ``/etc`` that a process's arguments name, in any format."""
+    words = (it.rpartition("=")[2] for it in proc_text(pid, "cmdline").split("\0")[1:])
+    paths = (it for it in map(posixpath.normpath, words) if it.startswith(f"{SETTINGS_DIRECTORY}/"))
+    named = [it for it in paths if _ANY_FORMAT.fullmatch(it)]
+    return mentioned_addresses(_lines(pid, named[:MAX_FILES]))
 
 
 def read_own_sockets(pid: int, service: str) -> frozenset[Address]:
