@@ -5,7 +5,7 @@ import errno
 import pytest
 
 from engine.topology.proxy.model import Address
-from engine.walk.errors import decisive_error, names_address, without_callees
+from engine.walk.errors import decisive_error, names_address, quoted, without_callees
 
 PYTHON = """\
 [WARNING] could not load the optional cache
@@ -73,3 +73,8 @@ def test_a_client_does_not_own_the_address_that_it_calls(definition, listens):
 def test_the_port_that_is_in_use_may_be_on_the_line_before():
     lines = ["[error] Unable to listen on http://127.0.0.1:1880/", "[error] Error: port in use"]
     assert [it.port for it in decisive_error(lines).addresses] == [1880]
+
+
+def test_a_quote_leaves_out_a_stack_trace_on_the_same_line():
+    error = decisive_error([r"Fatal error: no function arrray()\nStack trace:\n#0 {main}"])
+    assert quoted(error) == "“Fatal error: no function arrray()”"
