@@ -58,13 +58,15 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
     """Return the files below some directories of process ``pid`` that changed last."""
     root, now_s = f"/proc/{pid}/root", time.time()
     pending: list[str] = []
-    for directory in directories:
+    for directory in (searched := list(directories)):
         with suppress(OSError):
             if directory.startswith("/") and not _SHARED.fullmatch(directory.rstrip("/")):
                 pending.append(path_in_root(pid, directory))
     found = _recent_entries(list(dict.fromkeys(pending)), now_s - RECENT_S)
     for path in list(_state_files(pid, found)) if found else ():
-        found.pop(path, None)
+        # A deletion on the way to a searched directory, such as one that an error names, counts.
+        if not any(f"{root}{it}/".startswith(f"{path}/") for it in searched):
+            found.pop(path, None)
     changed: list[ChangedFile] = []
     for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
         shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
@@ -78,7 +80,7 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
 
 
 def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]:
-    """Yield the files that a service writes itself. A later change of owner or mode still counts."""
+    """Yield the paths that a service writes itself. A later change of owner or mode still counts."""
     root, pids = f"/proc/{pid}/root", list(islice(process_tree(pid), MAX_WORKERS))
     yield from (f"{root}{it}" for it in _shared_memory(pid))
     opened = {path for it in pids for path in _open_for_writing(it)}
@@ -86,7 +88,7 @@ def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]
     for path, status in found.items():
         name = path.removeprefix(root)
         is_own = name in opened or (name.startswith("/var/lib/") and status.st_uid in users)
-        is_written = stat.S_ISREG(status.st_mode) and status.st_ctime <= status.st_mtime + 2
+        is_written = status.st_ctime <= status.st_mtime + 2
         if is_own and is_written and not _SETTINGS_OR_CODE.search(name):
             yield path
 
