@@ -50,6 +50,8 @@ class Symptom(NamedTuple):
     processes: Mapping[str, Sequence[ProcessState]] = {}
     span_s: float = 0
     """The lines of this many last seconds belong to the visitors' failed requests."""
+    contacted: Sequence[Address] = ()
+    """The listeners that received a connection during the walk's own request."""
 
 
 class Inquiry:
@@ -126,8 +128,22 @@ class Inquiry:
             yield replace(cause, check="")
         if symptom.is_timeout:
             yield waits.own_wait(name, processes)
+        yield from self._unmapped_backends(name, proxy) if proxy and not own else ()
         if own or proxy or directory:
             yield unproven_cause(service, next(iter(own), None), self._system, directory)
+
+    def _unmapped_backends(self, name: str, proxy: str) -> Iterator[Cause | None]:
+        """Ask the services without a known caller that were contacted and logged an error.
+
+        A closed connection has no owner, so only its time ties it to the request.
+        """
+        for address in self._symptom.contacted:
+            for it in self.listening_at(address):
+                is_known = address in it.called_at or it.name in (proxy, *self._asked)
+                if not is_known and errors_in(self._symptom.lines.get(it.name, ())):
+                    detail = "inferred from a connection during the request"
+                    self.steps.append(Step(f"{name} → {address}", StepResult.PASSED, detail))
+                    yield suspected(self.ask(it.name))
 
     def _errors(self, name: str, proxy: str) -> tuple[list[LoggedError], list[LoggedError]]:
         """Return the errors that a service logged during the failure, and its other recent ones."""
@@ -294,16 +310,28 @@ class Inquiry:
             return replace(rule, services=involved, is_new=is_new)
         subject = CheckedObject("path" if address.path else "address", name)
         for server in servers:
-            if number == errno.ENOENT and server.is_running:
-                summary = f"{server.name} listens on {name}, but that file no longer exists."
-                restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
-                return Cause(True, subject, summary, restart, involved, True, LOST_LISTENER.id)
+            is_missing = number == errno.ENOENT and server.is_running
+            if is_missing and (cause := self._why_no_socket(caller, server, address)):
+                return replace(cause, services=tuple(dict.fromkeys((*cause.services, *involved))))
             summary = f"{server.name} should listen on {name}, but accepts no connection."
             return self.ask(server.name) or Cause(False, subject, summary, services=involved)
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
             return Cause(True, subject, summary, services=involved)
         return self._why_nothing_listens(caller, address, subject)
+
+    def _why_no_socket(self, caller: str, server: WalkedService, address: Address) -> Cause | None:
+        """Explain the missing socket file of a service that its manager reports as running."""
+        name = server.name
+        # The map keeps the listeners of a process that has exited, as in a crash loop.
+        if not self._system.holds_listener(name, address):
+            return self._why_idle(server) if errors_in(self._system.last_lines(name)) else None
+        if not self._system.seems_broken(caller, address):
+            return None  # The service has created the file since the connection failed.
+        summary = f"{name} listens on {address.path}, but that file no longer exists."
+        restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
+        subject = CheckedObject("path", address.path)
+        return Cause(True, subject, summary, restart, (name,), True, LOST_LISTENER.id)
 
     def _is_held(self, caller: str, address: Address) -> bool:
         return self._system.holder(caller, address.port) is not None

@@ -182,6 +182,8 @@ class Response(NamedTuple):
     """The new log lines, by service."""
     processes: Mapping[str, Sequence[ProcessState]]
     """The processes of each service while the request was pending. Empty if it was quick."""
+    contacted: Sequence[Address] = ()
+    """The listeners that received a new TCP connection during the request, from any client."""
 
 
 class System(Protocol):
@@ -237,6 +239,10 @@ class System(Protocol):
 
     def uptime_s(self, service: str) -> float:
         """Return for how long a service's first process has run, or 0 if it has ended."""
+        ...
+
+    def holds_listener(self, service: str, address: Address) -> bool:
+        """Check whether a current process of a service listens on an address."""
         ...
 
     def holder(self, service: str, port: int) -> Process | None:

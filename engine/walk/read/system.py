@@ -30,6 +30,7 @@ from engine.checks.datastores.read.sockets import socket_in_network
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.host.read import proc
+from engine.checks.mapping.read.services import SocketSample
 from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
@@ -40,7 +41,7 @@ from engine.core.procfs.read import read_process_stat
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local
+from engine.walk.addresses import is_local, is_same
 from engine.walk.firewall import BlockingRule
 from engine.walk.model import (
     Cause,
@@ -88,6 +89,9 @@ class LocalSystem:
     def request(self, page: PageTarget) -> Response:
         """Request a page, and collect what the services log and do meanwhile."""
         proxy, sizes, since_s = page.site.proxy, self._logs.mark(), time.time()
+        listeners = [at for it in self._services.values() for at in it.listeners if at.port]
+        ports = {it.port for it in listeners}
+        before = holders.connections_to(self._pid(proxy), ports)
         with ThreadPoolExecutor(1) as pool:
             probe = pool.submit(probe_page, page, self._pid(proxy), self.timeout_s)
             is_quick = wait([probe], PENDING_S).done
@@ -95,6 +99,7 @@ class LocalSystem:
             result = probe.result()
         if result.is_complete:
             return Response(result, {}, {})
+        new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
         time.sleep(LOG_DELAY_S)
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
         near = (proxy, *page.site.callees)
@@ -105,7 +110,7 @@ class LocalSystem:
             name: [it for it in found if not (at := _CLIENT.search(it)) or at[1] in own]
             for name, found in self._logs.since(names, sizes, since_s).items()
         }
-        return Response(result, lines, processes)
+        return Response(result, lines, processes, [it for it in listeners if it.port in new])
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""
@@ -232,6 +237,12 @@ class LocalSystem:
         found = next(filter(None, map(read_process_stat, self._services[service].pids[:1])), None)
         started_s = found.start_ticks / os.sysconf("SC_CLK_TCK") if found else math.inf
         return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - started_s)
+
+    def holds_listener(self, service: str, address: Address) -> bool:
+        """Check whether a current process of a service listens on an address."""
+        target = ServiceTarget(name=service, pids=self._services[service].pids)
+        listeners = SocketSample([target]).sockets[service].listeners
+        return any(is_same(address, it.address) for it in listeners)
 
     def holder(self, service: str, port: int) -> Process | None:
         """Return the process that listens on a port."""
