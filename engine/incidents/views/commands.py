@@ -121,7 +121,12 @@ def describe_proposed_fix(
     proposal = proposal_to_show(incident, council)
     if proposal is None:
         return ""
-    sure = f"{proposal.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents agree"
+    accepts, votes = proposal.count(AssessmentVerdict.ACCEPT), len(proposal.assessments)
+    sure = f"{accepts} of {council.genesis.n} agents agree"
+    if 1 < votes < council.genesis.n:
+        # A timeline keeps this text, and shows it next to the final count.
+        share = "" if accepts == votes else f"{accepts} of "
+        sure = f"{share}the first {votes} votes in favor"
     if incident.last_conclusive_diagnosis is not None:
         sure += f", {hypothesis_in_words(labelled(council, proposal.plan.hypothesis))}"
     return f"would {describe_plan_commands(proposal.plan, resources, council.manifest)} ({sure})"

@@ -90,7 +90,7 @@ def test_a_record_has_the_plan_its_command_and_the_confidence():
 
     assert account.plan == (
         "would restart payments (pid 4711, release 1.0.0): supervisord restarts pay "
-        "(3 of 5 agents agree, payments crash)"
+        "(the first 3 votes in favor, payments crash)"
     )
     assert account.opened_ms < account.planned_ms < account.closed_ms
     assert account.status is IncidentStatus.UNAIDED
