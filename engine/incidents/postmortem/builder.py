@@ -317,7 +317,9 @@ def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]
         text = f"measured that {request_name(felt.subject)} failed again"
         if not place:
             whose = "user" if felt.subject == EXTERNAL_CALLER else felt.subject
-            text = f"measured the first failed {whose} request"
+            # Other signals may have shown failed requests before this measurement did.
+            which = "the first" if since_ms <= gathered.opened_ms else "a"
+            text = f"measured {which} failed {whose} request"
         measured.append((since_ms, text))
         if end_ms:
             measured.append((end_ms, f"measured that {request_name(felt.subject)} succeeded again"))

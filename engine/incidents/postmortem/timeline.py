@@ -41,7 +41,7 @@ from engine.summary.names import labelled, labelled_anomaly, labelled_plan
 MERGE_WITHIN_MS = 10_000
 """Identical statements within this time are merged into one line."""
 _EVENT_PHRASES = {
-    "opened": "detected it first: {}",
+    "opened": "detected it: {}",
     "corroborated": "confirmed the failure",
     "cited": "cited the signals that show the failure",
     "cleared": "reported that the cited signals are healthy again",
@@ -135,7 +135,7 @@ def phrase_of(  # noqa: C901 -- one case for each operation
                 if len(seen) > MAX_ANOMALIES
                 else ""
             )
-            return f"detected it first: {', '.join(seen[:MAX_ANOMALIES])}{more}"
+            return f"detected it: {', '.join(seen[:MAX_ANOMALIES])}{more}"
         case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
             if (cause := describe_hypothesis(first, council, reads)).is_requested_undo:
                 return f"recorded that {broke(cause, over=True)}"
