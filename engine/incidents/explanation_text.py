@@ -47,6 +47,8 @@ def explanation_lines(steps: Sequence[Step], zone: tzinfo | None) -> Iterator[st
         except (OverflowError, ValueError, OSError):  # A faulty agent gave the time.
             return "an invalid time"
 
+    listed: list[str] = []
+    listed_ms = 0
     for step in steps:
         match step:
             case WaitStep():
@@ -55,6 +57,10 @@ def explanation_lines(steps: Sequence[Step], zone: tzinfo | None) -> Iterator[st
             case DiagnosisStep():
                 verb = "revises the diagnosis" if step.is_revision else "diagnoses"
                 title, details = f"{step.agent} {verb}", list(_diagnosis_lines(step))
+                if details == listed and len(details) > 1:
+                    details = [f"The result is the same as at {clock(listed_ms)}."]
+                else:
+                    listed, listed_ms = details, step.at_ms
             case PlanStep():
                 title = f"{step.author} proposes to {', then to '.join(step.actions)}"
                 details = [
