@@ -573,7 +573,8 @@ class AgentPlanner:
             ):
                 continue
             # A new attempt would restart the check for recovery, and end in a needless page.
-            is_early = step is IncidentStep.PLAN and waited_ms < after_ms + TRAFFIC_CLEARS_MS
+            may_wait = step is IncidentStep.PLAN and not needs_operator
+            is_early = may_wait and waited_ms < after_ms + TRAFFIC_CLEARS_MS
             if is_early and self._endings.is_recovering(incident, entered_ms, now.unix_ms):
                 continue
             if self._once("elapsed", incident.key, str(attempt.number), str(step)):

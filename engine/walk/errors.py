@@ -244,9 +244,8 @@ def without_callees(definition: str) -> str:
 def quoted(error: LoggedError) -> str:
     """Return an error's redacted line in quotation marks, which the line itself never has."""
     line = found[1] if (found := _FASTCGI_MESSAGE.search(error.line)) else error.line
-    line = line.partition(r"\nStack trace:")[
-        0
-    ]  # A trace on the same line would displace the message.
+    # A trace on the same line would displace the message.
+    line = line.partition(r"\nStack trace:")[0]
     text, half = re.sub("[“”]", '"', redact_example(line)), MAX_QUOTE_CHARS // 2
     # A wrapped error has its reason at the end.
     return f"“{text}”" if len(text) <= MAX_QUOTE_CHARS else f"“{text[:half]} … {text[-half:]}”"

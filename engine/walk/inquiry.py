@@ -311,8 +311,8 @@ class Inquiry:
         subject = CheckedObject("path" if address.path else "address", name)
         for server in servers:
             is_missing = number == errno.ENOENT and server.is_running
-            if is_missing and (cause := self._why_no_socket(caller, server, address)):
-                return replace(cause, services=tuple(dict.fromkeys((*cause.services, *involved))))
+            if is_missing and (lost := self._why_no_socket(caller, server, address)):
+                return replace(lost, services=tuple(dict.fromkeys((*lost.services, *involved))))
             summary = f"{server.name} should listen on {name}, but accepts no connection."
             return self.ask(server.name) or Cause(False, subject, summary, services=involved)
         if not is_local(address):

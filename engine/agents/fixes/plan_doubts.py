@@ -78,7 +78,7 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
     if suspected.kind not in _SYMPTOM_KINDS:
         return None
     if _is_unreached_store(service, window, now_ms):
-        step = f"check the firewall rules and the network path to {service}"
+        step = f"check the firewall rules, the network path to {service} and the host's load"
         if window.checks.sockets(service, now_ms).owes_response:
             why = "it is running and listening, and only an unanswered message suggests a hang"
             return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
