@@ -32,6 +32,8 @@ from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service
 
 MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
+REST_FACTOR = 8
+"""While the symptoms stay the same, the pause after a walk is this many times its CPU time."""
 TIME_LIMIT_S = 10.0
 MAX_BACKENDS = 3
 HOP_SPAN_S = 30.0
@@ -60,7 +62,7 @@ class WalkCollector(Collector):
         self._state: MachineState | None = None
         self._result = CollectorResult(walked_ms=0)
         self._symptoms: object = None
-        self._changed_ms = self._ended_ms = 0
+        self._changed_ms = self._ended_ms = self._rest_ms = 0
         self._missed: set[object] = set()
         self._reached = dict[Address, float]()
         self._turn = threading.Lock()
@@ -88,18 +90,19 @@ class WalkCollector(Collector):
             context.event_marker,
         )
         limit_ms = MAX_GAP_WITH_CAUSE_MS if self._result.findings else MAX_GAP_MS
-        gap_ms = min(limit_ms, max(REPEAT_MS, (now_ms - self._changed_ms) // 6))
+        gap_ms = min(limit_ms, max(REPEAT_MS, self._rest_ms, (now_ms - self._changed_ms) // 6))
         if symptoms != self._symptoms or self._missed:
             gap_ms = MIN_GAP_MS
         if not (self._result.walked_ms or 0) <= now_ms < self._ended_ms + gap_ms:
             self._changed_ms = self._changed_ms if symptoms == self._symptoms else now_ms
             self._symptoms = symptoms
             report = replace(state.report, sites=sites)
-            began_s = time.monotonic()
+            began_s, cpu_s = time.monotonic(), time.thread_time()
             walks = self._walk("", state._replace(report=report))
             backends = self._backend_chains(state, critical, walks)
             took_ms = round(1_000 * (time.monotonic() - began_s))
             self._ended_ms = now_ms + took_ms
+            self._rest_ms = round(1_000 * REST_FACTOR * (time.thread_time() - cpu_s))
             result = self._result_of(walks, report.system_map or SystemMap(), now_ms)
             self._result = replace(result, chains=(*result.chains, *backends))
         return self._result

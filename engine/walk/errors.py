@@ -19,7 +19,7 @@ from engine.topology.proxy.model import Address
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
 MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
 MAX_WEIGHED_LINES = 2_048
-"""The walks of an incident read the same lines every few seconds. This many weights are cached."""
+"""The walks of an incident read the same lines every few seconds. The results for this many are cached."""
 _SEVERE_WEIGHT = 4
 RELAYED = re.compile(r"in stderr|AH01071")
 """A line in a proxy's log that a FastCGI application wrote to its standard error."""
@@ -212,6 +212,7 @@ def _weight(line: str) -> int:
     return 1 if _MILD.match(line) else 3 if _error_number(line) else 2
 
 
+@lru_cache(MAX_WEIGHED_LINES)
 def _error_number(line: str) -> int:
     return next((it for it, words in _ERROR_NUMBERS if re.search(words, line, re.IGNORECASE)), 0)
 

@@ -83,6 +83,7 @@ class LocalSystem:
         self._names: dict[str, tuple[str, ...] | None] = {}
         self._connections: dict[tuple[str, Address], int | None] = {}
         self._last_lines: dict[str, list[str]] = {}
+        self._paths: dict[tuple[str, str, bool], PathTest | None] = {}
         self._tables: TableCache = {}
         self._logs = logs.ServiceLogs(services)
 
@@ -162,8 +163,14 @@ class LocalSystem:
         return self._names[host]
 
     def test_path(self, service: str, path: str, *, writes: bool) -> PathTest | None:
-        """Test a path as ``service``."""
-        return paths.examine_path(self._pid(service), self._users(service), path, writes=writes)
+        """Test a path as ``service``. Only a missing one is tested again, because a start may create it."""
+        test = self._paths.get(key := (service, path, writes))
+        if test is None or test.problem is PathProblem.MISSING:
+            users = self._users(service)
+            test = self._paths[key] = paths.examine_path(
+                self._pid(service), users, path, writes=writes
+            )
+        return test
 
     def changed_files(self, service: str, directories: Sequence[str] = ()) -> Sequence[ChangedFile]:
         """Return the recent changes in ``directories``, and among the service's settings and code."""
