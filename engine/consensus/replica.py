@@ -108,6 +108,8 @@ class Replica:
         self._convicted = resume.convicted
         state.quarantine.convict(resume.convicted)
         self._set_to_work(state)
+        if resume.records:
+            self._succession.resumed_view = state.view
         self._ticked_ms: int | None = None
         self._halted = self._retired = False
         self._farewell: EpochStartProof | None = None

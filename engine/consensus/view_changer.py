@@ -47,6 +47,8 @@ class ViewChanger:
         self._pre_votes: dict[int, int] = {}
         """The highest view for which each replica has sent a pre-vote."""
         self._pre_vote_ms = 0
+        self.resumed_view: int | None = None
+        """The view in which this replica restarted. It may have forgotten a pre-vote in that view."""
         self._deadline_ms: int | None = None
         self._resend_ms = 0
         self._paced_ms = state.now_ms
@@ -178,6 +180,9 @@ class ViewChanger:
         check_view_change(message, s.committee, s.settings.window)
         self._newest[message.replica] = (message, frame)
         self._join()
+        if self.resumed_view == s.view < message.view:
+            # The peer may have left on a forgotten pre-vote, and cannot vote until the others follow.
+            self._pre_vote()
         self._gather()
 
     def _join(self) -> None:
