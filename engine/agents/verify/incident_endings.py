@@ -110,7 +110,12 @@ class IncidentEndings:
     def is_recovering(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether nothing fails in an incident that the agents detected, even if a success is missing."""
         is_detected = self._council.declaration_of(incident.key) is None
-        return is_detected and self._has_recovered(incident, since_ms, now_ms, NO_LEFTOVERS)
+        is_failing = self.evidence.last_failure_ms(incident) > since_ms
+        return (
+            is_detected
+            and not is_failing
+            and self._has_recovered(incident, since_ms, now_ms, NO_LEFTOVERS)
+        )
 
     def has_only_old_evidence(
         self, incident: IncidentLifecycleState, acted_ms: int, now_ms: int
