@@ -203,6 +203,9 @@ def assess(
             reason="the anomalies that it sees are not in the target",
         )
     deeper = [it for it in real if it.signal.caller in targets and it.signal.service not in targets]
+    if all(window.dead_for(it, now_ms)[0] for it in targets):
+        # A dead service makes no calls, so their absence says nothing about its dependencies.
+        deeper = [it for it in deeper if it.signal.kind is not SignalKind.TRAFFIC]
     if deeper:
         # The targets' dependencies are also affected, so the targets only pass failures on.
         against = tuple(

@@ -107,6 +107,13 @@ def test_a_plan_against_the_wrong_service_is_rejected(brain: str) -> None:
     assert judgement.verdict is AssessmentVerdict.REJECT
 
 
+@pytest.mark.parametrize("seconds", [6, 30])
+def test_the_missing_calls_of_a_dead_service_do_not_blame_its_dependencies(seconds) -> None:
+    window, now_ms, plan = incident(lambda shop: shop.kill("gateway"), seconds)
+
+    assert detection.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
+
+
 def test_detection_rejects_when_nothing_is_wrong() -> None:
     window, _, plan = incident(killed)
     stream, calm = SimulatedShop(seed=6), SlidingWindow(SHOP)
