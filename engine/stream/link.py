@@ -19,6 +19,7 @@ from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.net.certificates import pinned_ssl_context
 from engine.stream.connection import (
+    MAX_DELAY_S,
     Connected,
     EventsReceived,
     LinkEvent,
@@ -103,6 +104,7 @@ class StreamLink:
         clock: Provides the timestamps from which clients compute the age of the data.
         rng: Provides the jitter of the retry delay.
         wish: The requested update rate and event lanes.
+        max_delay_s: The longest wait between two attempts.
     """
 
     def __init__(
@@ -112,7 +114,9 @@ class StreamLink:
         clock: Clock,
         rng: random.Random,
         wish: StreamSubscription | None = None,
+        max_delay_s: float = MAX_DELAY_S,
     ) -> None:
+        self._max_delay_s = max_delay_s
         self._wish = wish or StreamSubscription()
         self._find = find
         self._on_event = on_event
@@ -144,7 +148,7 @@ class StreamLink:
             except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, TimeoutError) as error:
                 reason = describe_connection_error(error)
             self._attempt += 1
-            delay = delay_s(self._attempt, self._rng)
+            delay = min(delay_s(self._attempt, self._rng), self._max_delay_s)
             retry_ns = self._clock.monotonic_ns() + int(delay * 1e9)
             self._on_event(ReconnectPending(reason, retry_ns, self._attempt))
             self._hurry.clear()

@@ -18,7 +18,7 @@ from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.stream.commands import Operator
-from engine.stream.connection import LinkEvent
+from engine.stream.connection import MAX_DELAY_S, MAX_LOCAL_DELAY_S, LinkEvent
 from engine.stream.link import ConnectionTarget, EngineUnavailable, StreamLink, StreamSubscription
 
 START_HINT = f"yours with {COMMAND} serve engine --config FILE, or the demo with {COMMAND} demo"
@@ -176,4 +176,5 @@ class EngineLocator(msgspec.Struct, frozen=True):
         self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription | None = None
     ) -> StreamLink:
         """Create a reconnecting client for this engine that uses the system clock and random source."""
-        return StreamLink(self.target, on_event, SystemClock(), random.Random(), wish)
+        limit_s = MAX_DELAY_S if self.url else MAX_LOCAL_DELAY_S
+        return StreamLink(self.target, on_event, SystemClock(), random.Random(), wish, limit_s)

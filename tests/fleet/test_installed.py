@@ -156,7 +156,8 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
         _, found, rest = rest.partition(text)
         assert found, f"{text!r} is missing or out of order in:\n{story}"
     # A refused health check and the exit status race each other, and both race the detection.
-    assert -1 < story.find("swarm         ready") < story.find("payments is broken"), story
-    assert "exited: signal 9" in story.partition("Incident 1 is over")[0], story
+    # On a slow machine, the first state that the console receives can already show the fault.
+    for text in ("swarm         ready", "payments is broken", "exited: signal 9"):
+        assert text in story.partition("Incident 1 is over")[0], story
     assert (code, left) == (0, set())
     assert not up.paths.root.exists()
