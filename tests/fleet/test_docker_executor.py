@@ -94,7 +94,10 @@ async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_agai
 
     assert (report.outcome, report.generation) == (OutcomeKind.DONE, await harness.run("web"))
     asked = ("docker", "events", "--since=1h", "--until=0s", "--filter=event=restart")
-    assert len(machine.run(*asked, f"--filter=container={_id_of(machine)}").splitlines()) == 1
+    container = f"--filter=container={_id_of(machine)}"
+    # Docker rounds --until down to a second, and logs the event after the container has started.
+    await until(lambda: machine.run(*asked, container))
+    assert len(machine.run(*asked, container).splitlines()) == 1
 
 
 def _id_of(machine: DockerMachine) -> str:

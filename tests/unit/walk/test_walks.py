@@ -267,7 +267,7 @@ def test_a_file_of_an_unknown_format_names_the_next_hop(tmp_path, monkeypatch):
     monkeypatch.setattr("engine.checks.mapping.read.settings.SETTINGS_DIRECTORY", str(tmp_path))
     (rules := tmp_path / "cache.rules").write_text("to http://127.0.0.1:8080\nsee http://a.test\n")
     with subprocess.Popen(
-        ["/bin/cat", rules, "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        ["/bin/cat", rules, "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={}
     ) as it:
         it.stdout.readline()
         services, _ = walk_inputs(
