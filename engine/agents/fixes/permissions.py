@@ -66,6 +66,8 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
         it = first or changes[-1]
         if _is_no_wider(it.earlier, it.current):
             continue  # Only access was granted, perhaps by a person who is fixing the failure.
+        if any(_is_nested_lockout(it, other) for other in restorable):
+            continue  # After a recursive change, the restore of one path leaves the fault in place.
         known = [name for name in it.services if manifest.spec(name) is not None]
         tested_for = _tested_for(it, window, view.now_ms)
         if not known or failing.isdisjoint((*known, *tested_for)):
@@ -105,6 +107,17 @@ def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
                 states = (it.after.access for it in later if it and it.after.path == use.path)
                 has_lasted = all(_is_no_wider(it, use.access) for it in (*states, current))
                 yield _Restorable(change, use, current, earlier, has_lasted)
+
+
+def _is_nested_lockout(found: _Restorable, other: _Restorable) -> bool:
+    """Check whether ``other`` locks one of the same services out of a path above or below."""
+    upper, lower = sorted((found.use.path, other.use.path))
+    return (
+        found.change.node == other.change.node
+        and lower.startswith(f"{upper}/")
+        and other.has_lasted
+        and not set(found.use.locked_out).isdisjoint(other.use.locked_out)
+    )
 
 
 def _is_no_wider(state: PathAccess, other: PathAccess) -> bool:

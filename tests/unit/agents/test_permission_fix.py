@@ -2,6 +2,7 @@
 
 import stat
 
+import pytest
 from msgspec.structs import replace
 
 from engine.changes.machine.permissions import (
@@ -42,13 +43,13 @@ class SiteWithSocket(DeployedSite):
     access = directory(0o755)
     host_changes: tuple[Change, ...] = ()
 
-    def chmod(self, mode: int, locked_out: tuple[str, ...] = (PROXY,)) -> None:
+    def chmod(self, mode: int, locked_out: tuple[str, ...] = (PROXY,), path: str = PATH) -> None:
         before, self.access = self.access, directory(mode)
-        use = PathUse(path=PATH, access=self.access, services=(WEB,), locked_out=locked_out)
-        state, ref = Digest(b"host"), ObjectRef("other", PATH)
+        use = PathUse(path=path, access=self.access, services=(WEB,), locked_out=locked_out)
+        state, ref = Digest(b"host"), ObjectRef("other", path)
         record = ChangeObserved(ServiceName(HOST), ChangeKind.OTHER, ref, state, state, self.now_ms)
         change = Change(
-            record=record, name=PATH, summary="", permissions=PermissionChange(before, use)
+            record=record, name=path, summary="", permissions=PermissionChange(before, use)
         )
         self.host_changes += (change,)
 
@@ -94,6 +95,21 @@ def test_a_change_that_was_taken_back_is_not_blamed_for_its_repetition() -> None
         site.chmod(mode, locked_out)
     site.fail()
     assert {it.change for it in site.restores} == {site.host_changes[-1].id}
+
+
+@pytest.mark.parametrize(("other", "is_nested"), [(f"{PATH}/a", True), (f"{PATH}-a", False)])
+def test_a_recursive_change_is_not_restored_path_by_path(other, is_nested) -> None:
+    class SiteWithTwoPaths(SiteWithSocket):
+        def _report(self) -> ChangeReport:
+            return replace(super()._report(), paths=dict.fromkeys((PATH, other), self.access))
+
+    site = SiteWithTwoPaths()
+    site.chmod(0o700)
+    site.access = directory(0o755)
+    site.chmod(0o700, path=other)
+    site.fail()
+    assert site.incidents
+    assert bool(site.restores) is not is_nested
 
 
 def test_timing_alone_proposes_nothing() -> None:
