@@ -173,7 +173,8 @@ def fields_in(line: str) -> Mapping[str, object]:
     Fields of nested objects are named ``outer.inner``.
     """
     try:
-        found = msgspec.json.decode(line, type=dict[str, object])
+        # msgspec rejects a subclass of str, which the message of an outer JSON line is.
+        found = msgspec.json.decode(str(line), type=dict[str, object])
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
         return {}
     fields: dict[str, object] = {}

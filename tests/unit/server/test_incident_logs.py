@@ -6,6 +6,7 @@ from contextlib import closing, contextmanager
 from datetime import UTC
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -337,3 +338,14 @@ def test_a_line_from_before_the_previous_incident_closed_is_not_quoted(tmp_path:
         assert LOG_LINE not in it.facts()
         it.log(NGINX)
         assert LOG_LINE in it.facts()
+
+
+@pytest.mark.parametrize("level", ["info", "error"])
+@pytest.mark.parametrize("message", ["failed", '{"msg": "failed"}', "{failed", "msg=failed"])
+def test_the_message_of_a_json_line_may_itself_look_structured(level, message) -> None:
+    line = msgspec.json.encode({"level": level, "msg": message})
+    record, seen = LogReader(LogFormat.PLAIN, PAYMENTS).read(line, 1.0), []
+
+    Ingest({}, MANIFEST, Sinks(seen.append)).hear([record], 1_000)
+
+    assert b"failed" in msgspec.msgpack.encode(seen)
