@@ -1,6 +1,7 @@
 """Which token marks telemetry as direct evidence, and the error for a sender with the wrong protocol."""
 
 import asyncio
+import time
 from contextlib import asynccontextmanager
 from socket import create_server
 
@@ -11,6 +12,7 @@ from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.server.live_telemetry import LiveTelemetrySources
+from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.samples import AlertObservation
 from engine.telemetry.sender_token import agent_token, sender_token
 from tests.until import until
@@ -65,6 +67,16 @@ async def test_only_an_agents_own_token_makes_telemetry_first_hand(tmp_path, is_
         await until(lambda: seen)
 
     assert [it.relayed for it in seen if isinstance(it, AlertObservation)] == [is_shared]
+
+
+async def test_a_record_that_cannot_be_processed_is_reported_and_ends_nothing(tmp_path):
+    paths = DataPaths(tmp_path).make()
+    async with agent(paths) as (sources, port, seen):
+        sources.intake.offer(Batch((LogRecord(time.time(), "billing", "error", b"not text"),)))
+        await until(lambda: sources.register.add("telemetry").left_out)
+
+        assert await post_alert(port, sender_token(paths)) == 200
+        await until(lambda: any(isinstance(it, AlertObservation) for it in seen))
 
 
 async def test_the_token_of_another_agent_is_rejected(tmp_path):
