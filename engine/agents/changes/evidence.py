@@ -149,11 +149,10 @@ class EvidenceCollector:
             and it.recorded.value in OWN_STATUSES
             and earliest_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
         )
+        # An earlier outage cannot be blamed on a schema that was read late, but may be its effect.
+        doubted_ms = readings.started_ms - (SITE_ONSET_MS if is_http else START_MS)
         return AgentEvidence(
-            has_site_down=any(
-                it.service == service or it.onset_ms >= readings.started_ms - SITE_ONSET_MS
-                for it in sites
-            ),
+            has_site_down=any(it.service == service or it.onset_ms >= doubted_ms for it in sites),
             broken_site_ms=max(broken_ms, default=0),
             needs_traffic=is_http
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),

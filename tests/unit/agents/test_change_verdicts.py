@@ -7,6 +7,7 @@ from engine.changes.model import Change, EarlierSecrets, route_digest
 from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.changes.verdicts.wording import describe_verdict
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import RELEASED
@@ -630,3 +631,17 @@ def test_an_undone_change_gets_no_credit_for_the_recovery_before_the_undo_is_obs
 
     assert site.agreed(change).reverted_by
     assert (site.agreed(change).verdict, site.agreed(change).reason) == ("unhealthy", given)
+
+
+@pytest.mark.parametrize("is_down", [True, False])
+def test_a_schema_that_is_read_late_is_not_healthy_while_its_site_is_down(is_down) -> None:
+    site = DeployedSite()
+    for window in site.windows:
+        window.checks.definitions = {**window.checks.definitions, SITE_DOWN.id: SITE_DOWN}
+    if is_down:
+        site.find(SITE_DOWN, PROXY, value=500, site="shop.test", affected=(WEB,))
+    site.run(24, step_s=2)
+    site.change(DB, ChangeKind.SCHEMA)
+    site.run(80, step_s=2)
+    verdicts = {it.verdict for it in site.submitted if isinstance(it, ChangeJudged)}
+    assert (ChangeVerdict.HEALTHY in verdicts) is not is_down
