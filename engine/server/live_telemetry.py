@@ -9,8 +9,8 @@ window and, optionally, the telemetry buffer.
 import asyncio
 import errno
 import random
-from collections.abc import Callable, Collection, Generator, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -133,7 +133,6 @@ class LiveTelemetrySources:
         """Records sent to this agent's own port with the token that every application has."""
         self._has_backlog = asyncio.Event()
         self._busy_until_ms = 0
-        self._logged_errors: set[type[Exception]] = set()
         """Until when the queues and logs are read at the normal interval, even in an idle process."""
         for queue in (self._sent, self._relayed, self._sent_with_shared_token):
             queue.on_offer = self._keep_draining
@@ -391,8 +390,7 @@ class LiveTelemetrySources:
 
     async def _drain(self) -> None:
         while True:
-            with self._dropping_on_error(1):
-                self._read_logs()
+            self._read_logs()
             now_ms, sent = self._clock.unix_ms(), self._sent.take(MAX_RECORDS_PER_DRAIN)
             self._direct.note(sent, now_ms)
             # Any holder of the shared token can send the same forgery to every agent's port.
@@ -403,8 +401,10 @@ class LiveTelemetrySources:
             copied = self._direct.without((*shared, *copied), now_ms)
             self._drained.set()
             records = [*self.intake.take(MAX_RECORDS_PER_DRAIN), *sent]
-            with self._dropping_on_error(len(records) + len(copied)):
+            try:
                 self.hear(records, now_ms, copied)
+            except Exception as error:
+                self._hearing.errors.record(error, len(records) + len(copied))
             self._tell_losses(now_ms)
             if self.intake or self._logs.is_busy:
                 self._keep_draining()
@@ -414,18 +414,6 @@ class LiveTelemetrySources:
             idle_s = DRAIN_INTERVAL_S if is_busy else IDLE_TICK_S
             late_s = await current_scheduler().wait(self._has_backlog, DRAIN_INTERVAL_S, idle_s)
             self._budget.adapt(late_s)
-
-    @contextmanager
-    def _dropping_on_error(self, count: int) -> Generator[None]:
-        """Report a defect as lost telemetry. All agents read the same data, so it would end them all."""
-        try:
-            yield
-        except Exception as error:
-            if type(error) not in self._logged_errors:
-                self._logged_errors.add(type(error))
-                log.exception("telemetry_not_processed")
-            why = f"internal error ({type(error).__name__}); see telemetry_not_processed in the log"
-            self.register.add("telemetry").drop(self._clock.unix_ms(), count, why)
 
     def _keep_draining(self) -> None:
         now_ms = self._clock.monotonic_ns() // 1_000_000

@@ -8,6 +8,7 @@ import msgspec
 from engine.checks.traffic.streams import is_access_line, is_successful_request
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
+from engine.telemetry.internal_errors import InternalErrors
 from engine.telemetry.logs import MAX_POLL_BYTES, read_problem
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.source_register import SourceRegister, SourceTracker
@@ -64,6 +65,7 @@ class _LogFollower:
         self.source = source
         self.lost = 0
         self.is_busy = False
+        self.errors = InternalErrors()
         self._polled_s = 0.0
         self._success_kept_s: float | None = None
         self._parts = ContainerLines()
@@ -80,17 +82,21 @@ class _LogFollower:
         span_s, self._polled_s = max(now_s - self._polled_s, MIN_RATE_SPAN_S), now_s
         self.is_busy = sum(map(len, lines)) > BUSY_BYTES_PER_S * span_s
         for line in self._without_successful_requests(self._parts.whole(lines), now_s):
-            record = self._reader.read(line, now_s)
-            if record is not None:
-                records.append(record)
-                # An access line has no level, so no setting could find one.
-                if self._reader.is_unclear and not is_access_line(record.body):
-                    self._forms.unclear(record.body, line)
-            elif self._reader.is_of_others:
-                self.source.left_out += 1  # Skipped on purpose; not a loss.
-            elif line.strip() and not self._reader.is_head:
-                unread += 1
-                self._forms.left_out(line)
+            try:
+                record = self._reader.read(line, now_s)
+                if record is not None:
+                    records.append(record)
+                    # An access line has no level, so no setting could find one.
+                    if self._reader.is_unclear and not is_access_line(record.body):
+                        self._forms.unclear(record.body, line)
+                elif self._reader.is_of_others:
+                    self.source.left_out += 1  # Skipped on purpose; not a loss.
+                elif line.strip() and not self._reader.is_head:
+                    unread += 1
+                    self._forms.left_out(line)
+            except Exception as error:
+                self.errors.record(error)
+                self.source.drop(round(now_s * 1_000), 1, self.errors.reason)
         return records, unread
 
     def _without_successful_requests(self, lines: list[bytes], now_s: float) -> list[bytes]:
@@ -129,9 +135,14 @@ class FollowedLogs:
         """Yield a batch of new records for each log that has any."""
         for followed in self._logs:
             log, source = followed.log, followed.source
-            records, unread = followed.read(now_ms / 1_000)
-            if records or unread:
-                followed.tell()
+            try:
+                records, unread = followed.read(now_ms / 1_000)
+                if records or unread:
+                    followed.tell()
+            except Exception as error:
+                followed.errors.record(error, lost=0)
+                source.fail(followed.errors.reason)
+                continue
             if records:
                 source.spoke(now_ms, len(records))
                 yield Batch(tuple(records), unread)

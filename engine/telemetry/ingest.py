@@ -13,6 +13,7 @@ import structlog
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, Manifest
 from engine.telemetry.alert_order import AlertOrder
 from engine.telemetry.calls.meter import CallMeter
+from engine.telemetry.internal_errors import InternalErrors
 from engine.telemetry.limit_usage import LimitUsage, ResourceLimitSpec
 from engine.telemetry.logs import LineSink, TemplateCounter
 from engine.telemetry.provenance import RelayedCalls
@@ -95,6 +96,7 @@ class Ingest:
         self._calls_relayed = RelayedCalls()
         self._replicas = ReplicaSums()
         self._alerts = AlertOrder()
+        self.errors = InternalErrors()
         behind = _sole_http_callees(manifest) if manifest is not None else {}
         self._handed_on, self._handed_on_relayed = (
             UpstreamLineTracker(behind),
@@ -115,10 +117,12 @@ class Ingest:
 
     @property
     def lost(self) -> dict[str, tuple[int, str]]:
-        """The number of records dropped at each stage because of a limit, with the reason."""
+        """The number of records dropped at each stage, with the reason."""
         found = {"replicas": (self._replicas.dropped, "too many metric series to aggregate")}
         if self._calls is not None:
             found["calls"] = (self._calls.dropped, "too many spans and samples to count")
+        if self.errors.lost:
+            found["telemetry"] = (self.errors.lost, self.errors.reason)
         return found
 
     @property
@@ -132,8 +136,8 @@ class Ingest:
         ``records`` arrived directly from their senders, and ``relayed`` were forwarded by the engine.
         """
         unknown: set[str] = set()
-        own = [self._named(record, self._handed_on, unknown) for record in records]
-        copied = [self._named(record, self._handed_on_relayed, unknown) for record in relayed]
+        own = self._all_named(records, self._handed_on, unknown)
+        copied = self._all_named(relayed, self._handed_on_relayed, unknown)
         self._tell_strangers(unknown)
         timely = [_clamp_to_now(now_ms / 1_000, record) for record in (*own, *copied)]
         for seen in [
@@ -175,6 +179,17 @@ class Ingest:
             if self._calls_relayed.tell_of(reading.caller, reading.callee, now_ms):
                 self._see(RelayMarker(now_ms, reading.caller, reading.callee))
 
+    def _all_named(
+        self, records: Sequence[Record], upstream: UpstreamLineTracker, unknown: set[str]
+    ) -> list[Record]:
+        named: list[Record] = []
+        for record in records:
+            try:
+                named.append(self._named(record, upstream, unknown))
+            except Exception as error:
+                self.errors.record(error)
+        return named
+
     def _named(self, record: Record, handed_on: UpstreamLineTracker, unknown: set[str]) -> Record:
         """Return ``record`` with the manifest's spelling of its service, or add the name to ``unknown``."""
         name = self.names.match(record.service)
@@ -204,27 +219,30 @@ class Ingest:
         """One level per timestamp, emitted after all series of that timestamp were processed."""
         limited = self._levels_relayed if relayed else self._levels
         for record in records:
-            if isinstance(record, AlertRecord):
-                at_ms = round(record.t * 1_000)
-                firing, fingerprint = record.firing, record.fingerprint
-                seen = AlertObservation(
-                    *(at_ms, record.service, fingerprint, firing, relayed),
-                    heard_ms=now_ms,
-                    name=record.name,
-                    labels=record.labels,
-                )
-                found += [seen] if self._alerts.is_news(record, now_ms) else []
-            elif isinstance(record, MetricPoint):
-                used = limited.take(record)
-                if used is not None:
-                    levels[round(record.t * 1_000), record.service, used[0]] = used[1]
-            elif isinstance(record, LogRecord):
-                counter = self._templates.get((record.service, relayed))
-                if counter is None and len(self._templates) < 2 * MAX_SERVICES:
-                    counter = TemplateCounter(self.names, record.service, self._on_line)
-                    self._templates[record.service, relayed] = counter
-                if counter is not None:
-                    counter.add(record.severity, record.body, record.stack)
+            try:
+                if isinstance(record, AlertRecord):
+                    at_ms = round(record.t * 1_000)
+                    firing, fingerprint = record.firing, record.fingerprint
+                    seen = AlertObservation(
+                        *(at_ms, record.service, fingerprint, firing, relayed),
+                        heard_ms=now_ms,
+                        name=record.name,
+                        labels=record.labels,
+                    )
+                    found += [seen] if self._alerts.is_news(record, now_ms) else []
+                elif isinstance(record, MetricPoint):
+                    used = limited.take(record)
+                    if used is not None:
+                        levels[round(record.t * 1_000), record.service, used[0]] = used[1]
+                elif isinstance(record, LogRecord):
+                    counter = self._templates.get((record.service, relayed))
+                    if counter is None and len(self._templates) < 2 * MAX_SERVICES:
+                        counter = TemplateCounter(self.names, record.service, self._on_line)
+                        self._templates[record.service, relayed] = counter
+                    if counter is not None:
+                        counter.add(record.severity, record.body, record.stack)
+            except Exception as error:
+                self.errors.record(error)
         found += [UsageObservation(*key, share, relayed) for key, share in levels.items()]
         for (service, is_copy), counter in self._templates.items():
             if is_copy is relayed:

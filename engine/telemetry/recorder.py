@@ -159,8 +159,6 @@ def _write_lines(path: Path, records: Sequence[RecordedItem]) -> None:
                 fields["duration_ms"] = record.duration_ms
                 if record.failed is not None:
                     fields["failed"] = record.failed
-            elif record.body:
-                fields["body"] = str(record.body)  # msgspec rejects a subclass of str.
             file.write(msgspec.json.encode(fields).decode() + "\n")
 
 

@@ -9,8 +9,8 @@ from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
 from engine.server.log_sources import LogSources
-from engine.telemetry.adapters.log_lines import LogFormat, read
-from engine.telemetry.followed_logs import FollowedLogs
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
+from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.logs import Tail, TemplateCounter
 from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import LogObservation
@@ -387,3 +387,20 @@ def test_a_log_is_busy_by_its_rate_and_not_by_the_size_of_a_poll(
     assert list(followed.poll(1_000 + after_ms))
 
     assert followed.is_busy is is_busy
+
+
+def test_a_parser_defect_loses_only_its_own_line(tmp_path, monkeypatch):
+    parse = LogReader.read
+
+    def defective(reader, line, now_s):
+        if line == b"odd":
+            raise TypeError
+        return parse(reader, line, now_s)
+
+    monkeypatch.setattr(LogReader, "read", defective)
+    log, register = Followed(tmp_path, LogFormat.PLAIN), SourceRegister()
+    logs = FollowedLogs([FollowedLog("orders", "orders", log.form, log.tail)], register)
+    log.path.write_text("before\nodd\nafter\n")
+
+    assert [it.body for batch in logs.poll(1_000) for it in batch.records] == ["before", "after"]
+    assert register.add("log orders").left_out == 1

@@ -13,7 +13,7 @@ from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.server.live_telemetry import LiveTelemetrySources
 from engine.telemetry.records import Batch, LogRecord
-from engine.telemetry.samples import AlertObservation
+from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sender_token import agent_token, sender_token
 from tests.until import until
 
@@ -69,14 +69,16 @@ async def test_only_an_agents_own_token_makes_telemetry_first_hand(tmp_path, is_
     assert [it.relayed for it in seen if isinstance(it, AlertObservation)] == [is_shared]
 
 
-async def test_a_record_that_cannot_be_processed_is_reported_and_ends_nothing(tmp_path):
+async def test_a_record_that_cannot_be_processed_is_the_only_one_lost(tmp_path):
     paths = DataPaths(tmp_path).make()
-    async with agent(paths) as (sources, port, seen):
-        sources.intake.offer(Batch((LogRecord(time.time(), "billing", "error", b"not text"),)))
+    async with agent(paths) as (sources, _, seen):
+        bodies = ("before", b"not text", "after")
+        records = tuple(LogRecord(time.time(), "billing", "error", it) for it in bodies)
+        sources.intake.offer(Batch(records))
         await until(lambda: sources.register.add("telemetry").left_out)
 
-        assert await post_alert(port, sender_token(paths)) == 200
-        await until(lambda: any(isinstance(it, AlertObservation) for it in seen))
+    assert sources.register.add("telemetry").left_out == 1
+    assert [it.template for it in seen if isinstance(it, LogObservation)] == ["before", "after"]
 
 
 async def test_the_token_of_another_agent_is_rejected(tmp_path):
