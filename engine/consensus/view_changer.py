@@ -75,9 +75,22 @@ class ViewChanger:
             self._judge()
         elif self._deadline_ms is not None and s.now_ms >= self._deadline_ms:
             self._pre_vote()
+        if self.resumed_view == s.view:
+            self._repeat_forgotten_pre_vote()
         if not s.entered and s.now_ms >= self._resend_ms:
             self._resend_ms = s.now_ms + 2 * s.settings.status_ms
             s.broadcast(Vote(s.view_change_frame))
+
+    def _repeat_forgotten_pre_vote(self) -> None:
+        """Ask the others to follow a peer that may have left on this replica's pre-vote.
+
+        This replica does not count that request, or a Byzantine peer could make it leave alone.
+        """
+        s = self._state
+        is_due = s.now_ms >= self._pre_vote_ms + s.settings.idle_status_ms
+        if is_due and any(it.view > s.view for it, _ in self._newest.values()):
+            self._pre_vote_ms = s.now_ms
+            s.broadcast(PreVote(s.committee.epoch, s.view + 1))
 
     def _judge(self) -> None:
         """Send a pre-vote if the current primary is stalled or too slow."""
@@ -180,9 +193,6 @@ class ViewChanger:
         check_view_change(message, s.committee, s.settings.window)
         self._newest[message.replica] = (message, frame)
         self._join()
-        if self.resumed_view == s.view < message.view:
-            # The peer may have left on a forgotten pre-vote, and cannot vote until the others follow.
-            self._pre_vote()
         self._gather()
 
     def _join(self) -> None:
