@@ -84,10 +84,11 @@ def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int
     """Check whether the path has changed again, or a deployment has become the better suspect."""
     if not window.changes.is_current(action.service, now_ms):
         return False
-    found = next(
-        (it for it in _restorable(window, now_ms) if it.action(action.service) == action), None
-    )
+    restorable = list(_restorable(window, now_ms))
+    found = next((it for it in restorable if it.action(action.service) == action), None)
     if found is None or action.service not in found.services:
+        return True
+    if any(_is_nested_lockout(found, other) for other in restorable):
         return True
     is_blamed = any(it.standing is Standing.BLAMED for it in suspected(window, found.services))
     return is_blamed and not _tested_for(found, window, now_ms)
@@ -116,6 +117,7 @@ def _is_nested_lockout(found: _Restorable, other: _Restorable) -> bool:
         found.change.node == other.change.node
         and lower.startswith(f"{upper}/")
         and other.has_lasted
+        and abs(found.change.record.at_ms - other.change.record.at_ms) <= ONSET_MS
         and not set(found.use.locked_out).isdisjoint(other.use.locked_out)
     )
 

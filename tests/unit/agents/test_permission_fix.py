@@ -5,6 +5,7 @@ import stat
 import pytest
 from msgspec.structs import replace
 
+from engine.agents.fixes.permissions import is_restore_outdated
 from engine.changes.machine.permissions import (
     PathAccess,
     PathUse,
@@ -97,19 +98,44 @@ def test_a_change_that_was_taken_back_is_not_blamed_for_its_repetition() -> None
     assert {it.change for it in site.restores} == {site.host_changes[-1].id}
 
 
+class SiteWithTwoPaths(SiteWithSocket):
+    def _report(self) -> ChangeReport:
+        paths = (it.name for it in self.host_changes)
+        return replace(super()._report(), paths=dict.fromkeys(paths, self.access))
+
+    def lock(self, path):
+        self.access = directory(0o755)
+        self.chmod(0o700, path=path)
+
+
 @pytest.mark.parametrize(("other", "is_nested"), [(f"{PATH}/a", True), (f"{PATH}-a", False)])
 def test_a_recursive_change_is_not_restored_path_by_path(other, is_nested) -> None:
-    class SiteWithTwoPaths(SiteWithSocket):
-        def _report(self) -> ChangeReport:
-            return replace(super()._report(), paths=dict.fromkeys((PATH, other), self.access))
-
     site = SiteWithTwoPaths()
-    site.chmod(0o700)
-    site.access = directory(0o755)
-    site.chmod(0o700, path=other)
+    site.lock(PATH)
+    site.lock(other)
     site.fail()
     assert site.incidents
     assert bool(site.restores) is not is_nested
+
+
+def test_an_old_change_of_a_nested_path_does_not_prevent_a_restore():
+    site = SiteWithTwoPaths()
+    site.lock(f"{PATH}/a")
+    site.run(320, step_s=4)
+    site.lock(PATH)
+    site.fail()
+    assert {it.change for it in site.restores} == {site.host_changes[-1].id}
+
+
+def test_a_pending_restore_is_outdated_once_the_change_turns_out_to_be_recursive():
+    site = SiteWithTwoPaths()
+    site.lock(PATH)
+    site.fail()
+    (restore,) = site.restores
+    assert not is_restore_outdated(restore, site.windows[0], site.now_ms)
+    site.lock(f"{PATH}/a")
+    site.run(4)
+    assert is_restore_outdated(restore, site.windows[0], site.now_ms)
 
 
 def test_timing_alone_proposes_nothing() -> None:
