@@ -8,9 +8,9 @@ from engine.stream.wire import CommandReply, LaneEvent, StateSnapshot
 
 FIRST_DELAY_S = 0.25
 MAX_DELAY_S = 8.0
+"""Maximum retry delay: long enough to spare a starting engine, short enough that users wait for it."""
 MAX_LOCAL_DELAY_S = 1.0
 """The limit for an engine on this machine, where an attempt costs next to nothing."""
-"""Maximum retry delay: long enough to spare a starting engine, short enough that users wait for it."""
 
 
 class Connected(msgspec.Struct, frozen=True):

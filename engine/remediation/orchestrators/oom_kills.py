@@ -6,8 +6,11 @@ from engine.remediation.orchestrators.observed_state import ObservedState
 
 REPORT_LAG_S = 3.0
 """The kernel counts a kill before the process has exited, and the orchestrator notices it later still."""
-MAX_GAP_S = 15.0
-"""A rise between two polls that are further apart has no known time. An idle process polls every 10 s."""
+MAX_GAP_S = 45.0
+"""A rise between two polls that are further apart has no known time.
+
+An idle process polls every 10 s, and a host often stalls before an OOM kill.
+"""
 _KILLED, _OUT_OF_MEMORY = "signal 9", "out of memory"
 
 
