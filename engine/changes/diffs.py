@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 
+from engine.changes.host.releases import EDITED_CODE
 from engine.changes.machine.job_lines import without_arguments
 from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
@@ -88,6 +89,8 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
         subject = f"The schema of {name}"
     if part.service == HOST:
         return _host_summary(old, new, name, diff)
+    if name.startswith(EDITED_CODE):
+        return f"{subject} changed"
     if old is None or new is None:
         return f"{subject} was {'added' if new else 'removed'}"
     if old.content == new.content:

@@ -5,6 +5,8 @@ import re
 from collections.abc import Sequence
 
 MAX_LISTED_FILES = 40
+EDITED_CODE = "the code in "
+"""Begins the name of the list of a release's edited files, which exists only after the first edit."""
 CODE_SUFFIXES = (
     ".py", ".php", ".rb", ".js", ".mjs", ".cjs", ".ts", ".pl", ".lua", ".sh", ".jar", ".war", ".dll",
 )  # fmt: skip

@@ -29,7 +29,7 @@ REASONS: Mapping[str, str] = {
 }
 UNREQUESTED = "The service keeps running without repeated new errors. No requests were measured."
 UNTIMED = (
-    "No more requests fail than before the change. Latency was not compared, because the access "
+    "The error rate has not risen significantly. Latency was not compared, because the access "
     "log has no durations (docs/how-to/checks.md#access-logs)."
 )
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from engine.changes.diffs import summary_of
 from engine.changes.host.launch import HostService
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader
@@ -157,7 +158,9 @@ def test_code_that_is_edited_in_a_release_is_listed(released: Machine) -> None:
     assert released.read() == {}
     released.write("app/current/lib/hotfix.py", "")
     released.skipped_ms = 61_000
-    assert released.read()["the code in app/current"].content.split()[::2] == [b"lib/hotfix.py"]
+    edits = released.read()["the code in app/current"]
+    assert edits.content.split()[::2] == [b"lib/hotfix.py"]
+    assert summary_of(None, edits, "", str).endswith("app/current changed")
     released.link("app/current", "releases/2")
     assert list(released.read()) == ["app/current"]
     released.skipped_ms *= 2

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from engine.changes.host.references import is_within
-from engine.changes.host.releases import CODE_SUFFIXES, is_migration
+from engine.changes.host.releases import CODE_SUFFIXES, EDITED_CODE, is_migration
 from engine.changes.host.servers import Loading
 from engine.changes.observer import MAX_CONTENT_BYTES, Part
 from engine.changes.read.files import FileSignature, signature_of, user_name
@@ -146,7 +146,7 @@ def _part(
     name, separate = f"code in {directory}", {it.name for it in own}
     digests = {path: it[1] for path, it in listing.digests.items()}
     if (released := listing.released) is not None:
-        name = f"the code in {directory}"
+        name = EDITED_CODE + directory
         # An empty listing means that the directory is too large.
         both = dict.fromkeys(released, "removed") | digests if released and digests else {}
         digests = {path: it for path, it in both.items() if released.get(path) != it}
