@@ -217,7 +217,7 @@ def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: floa
     if _is_product_busy(recording) or any(now - it.at < ACTION_HOLD_S for it in recording.actions):
         return now - began >= MAX_HOLD_S
     if notified_at is not None and any(it.is_open for it in recording.incidents):
-        return now - max(notified_at, began) >= ESCALATED_HOLD_S
+        return now - max(notified_at, began, injected_at) >= ESCALATED_HOLD_S
     # Visits that still wait for their timeout are not in the recording yet.
     observed_until = recording.visits[-1].started_at if recording.visits else began
     is_window_complete = observed_until - began > OUTAGE_WINDOW_S

@@ -186,6 +186,11 @@ def test_an_escalated_fault_ends_soon_after_its_notification():
     assert is_settled(FAULT, reported((25, "500")))
 
 
+def test_a_fault_that_is_escalated_during_its_injection_is_held_after_it():
+    assert not is_settled(FAULT, replace(reported((45, "500")), injected_at=40))
+    assert is_settled(FAULT, replace(reported((55, "500")), injected_at=40))
+
+
 def test_a_fault_is_held_while_the_product_works_on_it_but_not_for_ever():
     busy = replace(INCIDENT, is_escalated=False)
     assert not is_settled(FAULT, reported((100, "500"), incident=busy))
