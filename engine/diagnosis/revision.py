@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from engine.changes.verdicts.blame import Standing, blamed_changes
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import CitationKind, Hypothesis
+from engine.diagnosis.citations import cited_finding
 from engine.diagnosis.direct_causes import may_be_effect
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.mechanisms import candidate_of
@@ -55,8 +56,8 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
         return False
     if first.hypothesis is None:
         return first.mechanism is Mechanism.CHANGE or first.strength is Strength.CONFIRMED
-    is_sure = first.hypothesis.probability_permille >= SURE_PERMILLE and is_specific(
-        first.hypothesis
+    is_sure = first.hypothesis.probability_permille >= SURE_PERMILLE and (
+        is_specific(first.hypothesis) or _cites_routing_flaw(first.hypothesis)
     )
     return is_sure and not (earlier and _still_holds(earlier[-1], first, decision))
 
@@ -64,6 +65,8 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
 def settle_ms(decision: Decision) -> int:
     """Return how long the first cause of ``decision`` must lead before it revises a diagnosis."""
     first = decision.causes[0]
+    if first.hypothesis and _cites_routing_flaw(first.hypothesis):
+        return REVISION_SETTLE_MS
     cited = [it.cites for it in first.hypothesis.evidence[:1]] if first.hypothesis else []
     may_linger = any(it and it.kind is CitationKind.LOG for it in cited) or (
         first.finding is not None and may_be_effect(first.finding)
@@ -71,9 +74,15 @@ def settle_ms(decision: Decision) -> int:
     return AFTERMATH_MS if may_linger else REVISION_SETTLE_MS
 
 
+def _cites_routing_flaw(hypothesis: Hypothesis) -> bool:
+    """Check for an object that blocks requests. A slow host cannot produce one, and it does not linger."""
+    findings = (cited_finding(it) for it in hypothesis.evidence)
+    return any(it is not None and it.meaning.blocks_requests for it in findings)
+
+
 def _still_holds(previous: Hypothesis, first: Candidate, decision: Decision) -> bool:
     """Check whether an inferred cause only restates the previous one, or competes with it."""
-    if not is_specific(previous):
+    if not (is_specific(previous) or _cites_routing_flaw(previous)):
         return False
     is_restated = (previous.service, previous.kind) == (
         first.service,

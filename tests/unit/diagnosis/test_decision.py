@@ -12,6 +12,8 @@ from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCau
 from engine.core.types import (
     CauseIdentified,
     ChangeKind,
+    Citation,
+    CitationKind,
     FaultKind,
     Finding,
     Hypothesis,
@@ -285,6 +287,14 @@ def test_a_confirmed_cause_elsewhere_ends_the_wait_for_a_verdict():
 )
 def test_only_a_well_founded_new_cause_revises_a_diagnosis(given, earlier, is_new):
     assert is_new_cause(decide(given), earlier) is is_new
+
+
+@pytest.mark.parametrize(("kind", "is_new"), [("calls-nobody", True), ("unhealthy", False)])
+def test_an_unreachable_service_revises_a_diagnosis_only_with_a_routing_flaw(kind, is_new):
+    cited = Citation(CitationKind.ORCHESTRATOR, kind, "ConfigMap web")
+    flaw = HypothesisEvidence(SignalId(WEB, SignalKind.EVENTS), 6_000, "", cited)
+    decision = decide(evidence(agreed=(Hypothesis(WEB, FaultKind.UNREACHABLE, 990, (flaw,)),)))
+    assert is_new_cause(decision, [suspect(WEB, FaultKind.ERRORS)]) is is_new
 
 
 def test_a_symptom_is_offered_and_recorded_only_if_there_is_no_cause():
