@@ -7,6 +7,7 @@ No other module touches those members. ``pyproject.toml`` allows only the releas
 import asyncio
 
 from nats.aio.client import Client, Srv
+from nats.aio.transport import TcpTransport
 
 __all__ = ["NatsClient"]
 
@@ -27,6 +28,7 @@ class NatsClient(Client):
         self._public_nkey = nkey
 
     async def _connect_to_server(self, s: Srv) -> None:
+        self._close_socket()
         # The library has no connect timeout for WebSockets, so a host that drops packets would keep
         # the client from the other servers for two minutes.
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -47,6 +49,12 @@ class NatsClient(Client):
             if task.cancelling() > cancellations:
                 raise
         await self._stop_reconnecting()
+        self._close_socket()
+
+    def _close_socket(self) -> None:
+        """Close the socket that the library leaves open if a reconnect fails or is cancelled in its handshake."""
+        if isinstance(self._transport, TcpTransport):
+            self._transport.close()  # type: ignore[no-untyped-call]  # without types
 
     async def _close_despite_write_errors(self) -> None:
         try:

@@ -138,10 +138,12 @@ async def test_input_from_a_follower_ends_the_actuators_idle_state(tmp_path):
 
 async def test_an_older_actuator_that_closes_after_one_status_is_asked_again(tmp_path):
     async def attend(reader, writer):
-        writer.write(b'{"services": []}\n')
-        writer.write_eof()
-        await reader.read()
-        writer.close()
+        try:
+            writer.write(b'{"services": []}\n')
+            writer.write_eof()
+            await reader.read()
+        finally:
+            writer.close()
 
     seen = []
     async with await asyncio.start_unix_server(attend, tmp_path / "status.sock"):
