@@ -9,6 +9,7 @@ from engine.changes.meter import MeterInputs
 from engine.changes.model import Change, ChangeReadings
 from engine.changes.verdicts.deployments import ServiceMeter
 from engine.changes.verdicts.meter import DeploymentMeter
+from engine.changes.verdicts.rules import worsened_routes
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.host.read import proc
 from engine.core.codec import Malformed
@@ -20,7 +21,7 @@ FILE_NAME = "readings.msgpack"
 MAX_FILE_BYTES = 64 << 20
 """A service with many busy routes needs about 200 KiB."""
 SAVE_INTERVAL_MS = 300_000
-"""The readings are also saved whenever a deployment begins or gains a change."""
+"""The readings are also saved whenever a deployment begins or gains a change, or a route recovers."""
 
 log = structlog.get_logger()
 
@@ -33,19 +34,29 @@ class StoredMeter:
         self._path = inputs.state_dir / FILE_NAME
         self._meter = DeploymentMeter(inputs.traffic, read_memory_kib, self._load())
         self._saved: tuple[int, list[tuple[bytes, ...]]] = (0, [])
+        self._saved_failures: dict[bytes, set[str]] = {}
+        """By change, the routes that the file shows as worse than before."""
 
     def measure(self, changes: Sequence[Change], context: CheckContext) -> Sequence[ChangeReadings]:
         """Return the current readings of the deployments to which ``changes`` belong."""
         found = self._meter.measure(changes, context)
         ids: list[tuple[bytes, ...]] = [it.changes for it in found]
-        if ids != self._saved[1] or abs(context.now_ms - self._saved[0]) >= SAVE_INTERVAL_MS:
+        is_due = abs(context.now_ms - self._saved[0]) >= SAVE_INTERVAL_MS
+        if is_due or ids != self._saved[1] or any(map(self._has_recovered, found)):
             self._saved = (context.now_ms, ids)
+            current = (it for it in found if not it.is_superseded)
+            self._saved_failures = {it.change: worsened_routes(it) for it in current}
             data = msgspec.msgpack.encode(list(self._meter.services.values()))
             try:
                 replace_file(self._path, data, mode=PRIVATE)
             except OSError as error:
                 log.warning("change_readings_not_saved", path=str(self._path), why=str(error))
         return found
+
+    def _has_recovered(self, readings: ChangeReadings) -> bool:
+        """Check whether the file shows a failure that has ended. After a restart, it would seem current."""
+        failed = self._saved_failures.get(readings.change)
+        return bool(failed and failed - worsened_routes(readings))
 
     def _load(self) -> list[ServiceMeter]:
         if not self._path.exists():

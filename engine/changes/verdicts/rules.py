@@ -159,6 +159,13 @@ def judge(readings: ChangeReadings, own: AgentEvidence, now_ms: int) -> Judgemen
     return found._replace(figures=figures, is_suspect=is_open and not is_cleared)
 
 
+def worsened_routes(readings: ChangeReadings) -> set[str]:
+    """Return the routes that seem to have been worse ever since a deployment, by its readings alone."""
+    tests = (_test(it, readings.routes[0], readings.settled_ms) for it in readings.routes)
+    worse = {Course.UNSURE, Course.RAISED}
+    return {it.readings.route for it in tests if not worse.isdisjoint((it.errors, it.latency))}
+
+
 def _is_late(tests: Sequence[_RouteTest]) -> bool:
     """Check whether failures seem to be rising, and none seem to have begun with the deployment."""
     courses = {it.errors for it in tests}

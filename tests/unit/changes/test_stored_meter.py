@@ -5,12 +5,13 @@ import os
 from pathlib import Path
 
 from engine.changes.meter import MeterInputs
-from engine.changes.store.readings import FILE_NAME, StoredMeter, read_memory_kib
+from engine.changes.store.readings import FILE_NAME, SAVE_INTERVAL_MS, StoredMeter, read_memory_kib
 from engine.changes.verdicts.traffic import WHOLE, by_route
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.model import CheckedObject, CheckReport
 from engine.checks.traffic.findings import ALL_ROUTES
 from engine.checks.traffic.statistics import TrafficSummary
+from engine.core.types import ChangeVerdict
 from tests.unit.agents.checked_site import WEB
 from tests.unit.agents.deployed_site import Traffic
 from tests.unit.changes.test_verdict_rules import Machine
@@ -32,6 +33,19 @@ def test_the_baseline_survives_a_restart_of_the_meter(tmp_path: Path) -> None:
     (second,) = meter_in(tmp_path, Traffic(1)).measure(changes, context)
     assert second.routes[0].before == first.routes[0].before
     assert first.routes[0].before.requests > 300
+
+
+def test_a_restart_of_the_meter_does_not_bring_back_a_failure_that_has_ended(tmp_path):
+    machine = Machine(1)
+    machine.meter = meter_in(tmp_path, machine.traffic)
+    machine.run(10)
+    machine.deploy(lambda _, age_s: (500 if age_s < SAVE_INTERVAL_MS // 1_000 + 10 else 200, 40))
+    assert machine.verdicts(SAVE_INTERVAL_MS // 1_000 + 10)[-1].verdict is ChangeVerdict.UNHEALTHY
+    machine.run(100)
+
+    machine.meter = meter_in(tmp_path, machine.traffic)
+
+    assert ChangeVerdict.UNHEALTHY not in [it.verdict for it in machine.verdicts(10)]
 
 
 def test_a_damaged_file_is_replaced(tmp_path: Path) -> None:
