@@ -32,7 +32,14 @@ from engine.diagnosis.incident_evidence import (
     ServiceEvidence,
     SuspectEvidence,
 )
-from engine.diagnosis.scope import causes_of, initial_services, is_user_facing, scope_of, suspects
+from engine.diagnosis.scope import (
+    causes_of,
+    initial_services,
+    is_user_facing,
+    other_scopes,
+    scope_of,
+    suspects,
+)
 from engine.diagnosis.service_ranking import rank
 from engine.diagnosis.shared_backends import (
     causes_of_siblings,
@@ -45,6 +52,7 @@ from engine.diagnosis.timing import (
     RECENT_DEATH_MS,
     RECENT_ERRORS_MS,
     RECENT_WORK_MS,
+    RECENTLY_RECOVERED_MS,
     REPORT_DELAY_MS,
     WALK_LEAD_MS,
 )
@@ -96,6 +104,7 @@ def collect_evidence(
     """Return the evidence for ``incident``, without a ranking of this agent's own."""
     manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
     possible = _possible_causes(incident, machine) - window.unrelated
+    possible |= _callers_left_down(incident, machine, window, outage, now_ms)
     possible -= unrelated_backends(window, outage.services, now_ms)
     # A proxy's change that breaks a site does so at once.
     changed = {
@@ -179,6 +188,7 @@ def collect_ranking(
     """
     manifest, now_ms = machine.manifest, evidence.now_ms
     among = suspects(incident, machine.open_incidents, manifest) - window.unrelated
+    among |= _callers_left_down(incident, machine, window, evidence.outage, now_ms)
     among -= unrelated_backends(window, evidence.outage.services, now_ms)
     among -= relaying_proxies(window, evidence.outage.services, now_ms)
     found = rank(window, manifest, now_ms, among, replaced)
@@ -300,6 +310,35 @@ def _possible_causes(
             initial_services(incident, manifest) | causes_of(incident), manifest
         )
     return near
+
+
+def _callers_left_down(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    outage: Outage,
+    now_ms: int,
+) -> set[ServiceName]:
+    """Return the callers that died during the outage of the incident's service, once that runs again.
+
+    Their exits count as symptoms of this incident, so no other incident would diagnose them.
+    """
+    manifest, subject = machine.manifest, ServiceName(incident.subject)
+    if (
+        manifest.spec(subject) is None
+        or not window.knows_status(subject, now_ms)
+        or window.dead_for(subject, now_ms, RECENTLY_RECOVERED_MS)[0]
+        or window.is_halted(subject, now_ms)
+        or is_stopped(window, subject)
+        or window.bad_answers(subject, 0, now_ms)
+    ):
+        return set()
+    outage_ms = now_ms - outage.onset_ms
+    down = {
+        it for it in manifest.callers_of(subject) if 0 < window.dead_for(it, now_ms)[1] <= outage_ms
+    }
+    others = other_scopes(incident, machine.open_incidents, manifest)
+    return down.difference(*(it.causes for it in others))
 
 
 def _changeable(

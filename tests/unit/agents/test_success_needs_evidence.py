@@ -232,6 +232,17 @@ def test_a_second_crash_is_restarted_pages_once_and_costs_the_trust() -> None:
     assert record == ActionTrackRecord(helped=0, failed=1)
 
 
+def test_a_caller_that_dies_during_the_restart_of_its_dependency_is_restarted_too():
+    site = Site()
+    site.kill(WEB)
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+    execute_restart(site, WEB)
+    site.kill(PROXY)
+    site.fail_users()
+    site.run(70)
+    assert [it.service for it in site.actions][:2] == [WEB, PROXY]
+
+
 def test_a_fault_that_returns_in_a_running_process_needs_approval() -> None:
     site = failing_site()
     findings = site.findings
