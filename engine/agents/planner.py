@@ -93,8 +93,8 @@ from engine.core.types import (
     SymptomSourcesCleared,
 )
 from engine.diagnosis.scope import causes_of, is_about_findings
-from engine.diagnosis.timing import CONCLUSIVE_PERMILLE
-from engine.symptoms.finding_anomalies import bad_requests_since
+from engine.diagnosis.timing import AFTERMATH_MS, CONCLUSIVE_PERMILLE
+from engine.symptoms.finding_anomalies import bad_requests_since, rests_on_old_requests
 from engine.symptoms.probe_evidence import (
     suspects_of,
 )
@@ -262,7 +262,7 @@ class AgentPlanner:
                 yield from self._proposals.propose(incident, now, choice)
             case IncidentStatus.HANDED_OVER | IncidentStatus.OBSERVED | IncidentStatus.TAKEN_OVER:
                 yield from self._diagnoses.revise(
-                    incident, now, lambda: bool(self._lookout.signs_of(incident, now))
+                    incident, now, lambda: self._still_fails(incident, now)
                 )
                 yield from self._proposals.propose(incident, now, choice)
             case IncidentStatus.PROPOSED | IncidentStatus.AWAITING_APPROVAL:
@@ -524,6 +524,13 @@ class AgentPlanner:
             "worse", incident.key, str(attempt.number)
         ):
             yield IncidentWorsened(incident.key, attempt.number)
+
+    def _still_fails(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        since_ms = now.unix_ms - AFTERMATH_MS
+        return any(
+            not rests_on_old_requests(self._window, it.signal, since_ms, now.unix_ms)
+            for it in self._lookout.signs_of(incident, now)
+        )
 
     def _awaits_traffic_finding(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether requests succeed again, but the access-log check still reports the earlier failures."""

@@ -96,14 +96,31 @@ def location_of(finding: TrackedFinding, manifest: Manifest) -> ServiceName:
     )
 
 
-def bad_requests_since(window: SlidingWindow, service: str, since_ms: int) -> tuple[int, int]:
-    """Return how many requests to ``service`` failed or were slow after ``since_ms``, and the total."""
+def bad_requests_since(
+    window: SlidingWindow, service: str, since_ms: int, fault: FaultKind | None = None
+) -> tuple[int, int]:
+    """Return how many requests to ``service`` failed or were slow after ``since_ms``, and the total.
+
+    Slow requests do not count if the ``fault`` in question is errors.
+    """
     steps = [
         it
         for it in window.checks.requests.since(since_ms)
         if it.from_ms >= since_ms and service in (it.service, it.upstream)
     ]
-    return sum(it.failed + it.slow for it in steps), sum(it.requests for it in steps)
+    slow = 0 if fault is FaultKind.ERRORS else sum(it.slow for it in steps)
+    return sum(it.failed for it in steps) + slow, sum(it.requests for it in steps)
+
+
+def rests_on_old_requests(
+    window: SlidingWindow, signal: SignalId, since_ms: int, now_ms: int
+) -> bool:
+    """Check whether ``signal`` comes from an access log that has had only good requests since ``since_ms``."""
+    own = [it for it in window.checks.critical(now_ms) if signal_of(it, window.manifest) == signal]
+    if not own or any(it.is_site_outage or not it.is_traffic for it in own):
+        return False
+    bad, requests = bad_requests_since(window, signal.service, since_ms, own[0].check.fault)
+    return requests > 0 and not bad
 
 
 def _counts(
@@ -123,7 +140,7 @@ def _counts(
             return finding.onset_ms > floor_ms or now_ms >= floor_ms + OUTLASTS_MS
         if now_ms - floor_ms > TRAFFIC_MEMORY_MS:
             return True
-        bad, requests = bad_requests_since(window, service, floor_ms)
+        bad, requests = bad_requests_since(window, service, floor_ms, finding.check.fault)
         return bad >= MIN_BAD_REQUESTS or (not requests and now_ms - floor_ms >= SILENCE_MS)
     # Starting services use the whole machine, so any restart excuses its overload.
     concerned = calm if finding.check.id == OVERLOADED_HOST else (service, *finding.affected)

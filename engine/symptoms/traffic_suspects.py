@@ -3,6 +3,7 @@
 from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.core.types import FaultKind, ServiceName
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.finding_anomalies import rests_on_old_requests, signal_of
 from engine.symptoms.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
 from engine.symptoms.new_errors import new_errors
 from engine.symptoms.site_outages import services_behind
@@ -28,6 +29,8 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
     found: dict[ServiceName, TrackedFinding] = {}
     for it in window.checks.critical(now_ms):
         if not it.is_traffic or it.is_silence or not it.service or _has_no_endpoint(window, it):
+            continue
+        if rests_on_old_requests(window, signal_of(it, manifest), now_ms - RECENT_MS, now_ms):
             continue
         proxy = _proxy_broken_by_restart(window, it)
         if proxy is not None and not _is_unhealthy(window, it.service, now_ms):

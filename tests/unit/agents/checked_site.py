@@ -124,6 +124,7 @@ class Site:
         self.failing_per_s = 0
         """How many of the requests in each second fail."""
         self.requests_per_s = 10
+        self.slow_per_s = 0
         self.failure_status = 500
         self.failed = tuple[FailedRequests, ...]()
         """What has not recovered. It becomes idle while no request fails."""
@@ -211,6 +212,7 @@ class Site:
             totals,
             requests=totals.requests + self.requests_per_s,
             failed=totals.failed + failed,
+            slow=totals.slow + self.slow_per_s,
             internal_errors=totals.internal_errors + failed * (self.failure_status == 500),
         )
         self.failed = tuple(

@@ -3,10 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.datastores.redis import MEMORY
+from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
-from tests.unit.agents.checked_site import WEB, Site
-from tests.unit.agents.test_incident_endings import log
+from engine.symptoms.finding_anomalies import finding_anomalies
+from engine.symptoms.traffic_suspects import traffic_suspects
+from tests.unit.agents.checked_site import CHECKS, ERRORS, REDIS, WEB, Site
+from tests.unit.agents.test_incident_endings import OOM, log
 from tests.unit.agents.test_manual_actions import execute_restart, run_until
 
 WORKER_TIMEOUT = ("[<number>] WORKER TIMEOUT (pid:<number>)", "workers-used-up")
@@ -50,3 +54,41 @@ def test_errors_that_clients_log_until_they_have_reconnected_do_not_fail_a_resta
     log(site, WORKER_TIMEOUT, 8)
     site.run(80, step_s=2)
     assert first_effect(site) is FixEffect.HELPED
+
+
+@pytest.mark.parametrize("failing_per_s", [0, 1])
+def test_slow_requests_do_not_revive_the_errors_of_a_closed_incident(failing_per_s):
+    site = Site()
+    site.find(ERRORS, WEB, value=150, limit=9)
+    closed_ms = site.now_ms
+    site.slow_per_s, site.failing_per_s = 5, failing_per_s
+    site.run(10)
+    found = finding_anomalies(site.windows[0], site.council.manifest, site.now_ms, closed_ms)
+    assert bool(found) == bool(failing_per_s)
+
+
+def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause():
+    site = Site(checks={**CHECKS, MEMORY.id: MEMORY})
+    site.find(MEMORY, REDIS)
+    site.failing_per_s = 2
+    log(site, OOM, 10)
+    site.find(ERRORS, WEB, value=150, limit=9)
+    site.failed = (FailedRequests(service=WEB, name="POST /login", status=500),)
+    log(site, OOM, 4)
+    site.failing_per_s = 0
+    site.run(2)
+    del site.findings[MEMORY.id]
+    site.run(50)
+    assert site.cause.service == REDIS
+    assert not site.council.follow_up_of(site.incidents[0].key).revised
+
+
+@pytest.mark.parametrize("requests_per_s", [0, 10])
+def test_a_minute_of_good_requests_clears_a_suspect_but_silence_does_not(requests_per_s):
+    site = Site()
+    site.find(ERRORS, WEB, value=150, limit=9)
+    site.failing_per_s = 2
+    site.run(4)
+    site.failing_per_s, site.requests_per_s = 0, requests_per_s
+    site.run(64, step_s=4)
+    assert (WEB in traffic_suspects(site.windows[0], site.now_ms)) == (not requests_per_s)
