@@ -49,6 +49,7 @@ from engine.diagnosis.shared_backends import (
 from engine.diagnosis.similar_incidents import weigh_by_history
 from engine.diagnosis.timing import (
     LAG_MS,
+    PROPAGATION_MS,
     RECENT_DEATH_MS,
     RECENT_ERRORS_MS,
     RECENT_WORK_MS,
@@ -333,12 +334,20 @@ def _callers_left_down(
         or window.bad_answers(subject, 0, now_ms)
     ):
         return set()
-    outage_ms = now_ms - outage.onset_ms
     down = {
-        it for it in manifest.callers_of(subject) if 0 < window.dead_for(it, now_ms)[1] <= outage_ms
+        it
+        for it in manifest.callers_of(subject)
+        if window.dead_for(it, now_ms)[0]
+        and _died_ms(window, it, now_ms) >= outage.onset_ms - PROPAGATION_MS
     }
     others = other_scopes(incident, machine.open_incidents, manifest)
     return down.difference(*(it.causes for it in others))
+
+
+def _died_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
+    """Return when a dead service exited. The status reports in the window may not reach back that far."""
+    view = window.life(service)
+    return view.life.since_ms if view is not None else now_ms - window.dead_for(service, now_ms)[1]
 
 
 def _changeable(

@@ -26,6 +26,7 @@ TRAFFIC_MEMORY_MS = 120_000
 SILENCE_MS = 30_000
 """After a restart, an access log must be silent for this long before the silence counts."""
 MIN_BAD_REQUESTS = 3
+MOSTLY_BAD_PERMILLE = 500
 IN_FLIGHT_MS = 15_000
 """Requests that hung during an outage may still fail this long after the start that ended it."""
 
@@ -115,11 +116,16 @@ def bad_requests_since(
 def rests_on_old_requests(
     window: SlidingWindow, signal: SignalId, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether ``signal`` comes from an access log that has had only good requests since ``since_ms``."""
-    own = [it for it in window.checks.critical(now_ms) if signal_of(it, window.manifest) == signal]
-    if not own or any(it.is_site_outage or not it.is_traffic for it in own):
+    """Check whether ``signal`` comes from errors in an access log that has had only successes since ``since_ms``.
+
+    The counts cover all routes, so they cannot clear a rare route on which most requests have failed.
+    """
+    if signal.kind is not SignalKind.ERRORS:
         return False
-    bad, requests = bad_requests_since(window, signal.service, since_ms, own[0].check.fault)
+    own = [it for it in window.checks.critical(now_ms) if signal_of(it, window.manifest) == signal]
+    if not own or any(it.is_site_outage or it.value >= MOSTLY_BAD_PERMILLE for it in own):
+        return False
+    bad, requests = bad_requests_since(window, signal.service, since_ms, FaultKind.ERRORS)
     return requests > 0 and not bad
 
 

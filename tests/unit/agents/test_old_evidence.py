@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.datastores.redis import MEMORY
+from engine.checks.traffic.findings import LATENCY
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
@@ -83,12 +84,21 @@ def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause():
     assert not site.council.follow_up_of(site.incidents[0].key).revised
 
 
-@pytest.mark.parametrize("requests_per_s", [0, 10])
-def test_a_minute_of_good_requests_clears_a_suspect_but_silence_does_not(requests_per_s):
-    site = Site()
-    site.find(ERRORS, WEB, value=150, limit=9)
+@pytest.mark.parametrize(
+    ("check", "permille", "requests_per_s", "is_suspect"),
+    [
+        (ERRORS, 150, 10, False),
+        (ERRORS, 150, 0, True),
+        (ERRORS, 1_000, 10, True),
+        (LATENCY, 400, 10, True),
+    ],
+    ids=["served", "silent", "rare broken route", "slow within the SLO"],
+)
+def test_only_a_minute_of_successes_clears_a_suspect(check, permille, requests_per_s, is_suspect):
+    site = Site(checks={check.id: check})
+    site.find(check, WEB, value=permille, limit=9)
     site.failing_per_s = 2
     site.run(4)
     site.failing_per_s, site.requests_per_s = 0, requests_per_s
     site.run(64, step_s=4)
-    assert (WEB in traffic_suspects(site.windows[0], site.now_ms)) == (not requests_per_s)
+    assert (WEB in traffic_suspects(site.windows[0], site.now_ms)) is is_suspect
