@@ -31,6 +31,8 @@ INTERVAL_MS = 15_000
 MAX_INTERVAL_MS = 60_000
 RESTART_INTERVAL_MS = 3_000
 """The schemas are read again this soon after a restart, as in a deployment, and during an outage."""
+DEEP_SPEEDUP = 10
+"""During an outage, readings may take a tenth of the time instead of a hundredth."""
 
 _PG_DATABASES = f"""
 SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
@@ -167,7 +169,8 @@ class SchemaObserver(Observer):
                 is_routine = server.pids == pids
                 is_urgent = context.deep and not server.problem
                 interval_ms = RESTART_INTERVAL_MS if is_urgent else INTERVAL_MS
-                wait_ms = max(interval_ms, server.rest_ms) if is_routine else RESTART_INTERVAL_MS
+                rest_ms = min(server.rest_ms // (DEEP_SPEEDUP if is_urgent else 1), MAX_INTERVAL_MS)
+                wait_ms = max(interval_ms, rest_ms) if is_routine else RESTART_INTERVAL_MS
                 if not 0 <= context.now_ms - server.read_ms < wait_ms:
                     server.pids = pids
                     self._refresh(name, kind, server, context)
@@ -206,7 +209,7 @@ class SchemaObserver(Observer):
         elapsed_ms = int((time.monotonic() - started) * 1000)
         # Migrations come in series, so only a reading that found nothing new lengthens the wait.
         is_idle = server.fingerprints == earlier
-        server.rest_ms = min(REST_FACTOR * elapsed_ms // 2, MAX_INTERVAL_MS) if is_idle else 0
+        server.rest_ms = REST_FACTOR * elapsed_ms // 2 if is_idle else 0
 
 
 def _altered_settings(context: CheckContext, service: str, server: _Server) -> Iterator[Part]:

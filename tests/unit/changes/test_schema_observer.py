@@ -2,6 +2,8 @@
 
 import time
 from contextlib import closing
+from itertools import count
+from types import SimpleNamespace
 
 import pg8000.native
 import pytest
@@ -54,7 +56,9 @@ def test_postgres_shows_a_migration_only_when_it_commits_and_ignores_routine_wor
 
 
 def test_an_outage_makes_the_next_reading_due_sooner(monkeypatch):
-    monkeypatch.setattr("engine.changes.read.schemas.REST_FACTOR", 0)
+    # Each reading seems to take 0.4 s, so one that finds nothing new is followed by 40 s of rest.
+    clock = SimpleNamespace(monotonic=count(step=0.4).__next__)
+    monkeypatch.setattr("engine.changes.read.schemas.time", clock)
     with postgres() as (process, port):
         observer, services = (
             SchemaObserver({}, None),
@@ -65,6 +69,7 @@ def test_an_outage_makes_the_next_reading_due_sooner(monkeypatch):
             context = CheckContext(now_ms=10**6 + after_ms, services=services, deep=deep)
             return any(b"orders" in it.content for it in observer.read(context, {}).parts)
 
+        assert not has_table(-20_000)
         assert not has_table(0)
         with closing(pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port)) as db:
             db.run("CREATE TABLE orders (id int)")
