@@ -22,6 +22,8 @@ from engine.core.types import (
     ChangeObserved,
     FaultKind,
     Hypothesis,
+    RevertChange,
+    RollBack,
     ServiceName,
     SignalKind,
 )
@@ -121,13 +123,19 @@ def collect_evidence(
     needed = with_dependencies(initial_services(incident, manifest), manifest)
     cause = machine.causes.get(incident.key)
     confirmed = cause.confirmed.report if cause is not None and cause.confirmed else None
+    actions = (it for each in incident.attempts if each.live for it in each.live.plan.actions)
+    reverted = {it.service for it in actions if isinstance(it, RevertChange | RollBack)}
     return Evidence(
         now_ms=now_ms,
         manifest=manifest,
         outage=outage,
         services={
             it: _service_evidence(
-                window, it, now_ms, may_be_changed=logs_changes and it in possible
+                window,
+                it,
+                now_ms,
+                may_be_changed=logs_changes and it in possible,
+                is_reverted=it in reverted,
             )
             for it in sorted(relevant)
         },
@@ -210,7 +218,12 @@ def collect_ranking(
 
 
 def _service_evidence(
-    window: SlidingWindow, service: ServiceName, now_ms: int, *, may_be_changed: bool
+    window: SlidingWindow,
+    service: ServiceName,
+    now_ms: int,
+    *,
+    may_be_changed: bool,
+    is_reverted: bool,
 ) -> ServiceEvidence:
     is_halted, is_dead = window.is_halted(service, now_ms), window.dead_for(service, now_ms)[0] > 0
     life = window.life(service) if is_stopped(window, service) else None
@@ -233,7 +246,8 @@ def _service_evidence(
         has_reason_to_exit=polls > 0
         and not is_killed
         and (
-            _was_changed(window, service, now_ms)
+            is_reverted  # An undone change is no longer suspected, but still explains the exit.
+            or _was_changed(window, service, now_ms)
             or bool(last_new_exception(window, service, now_ms))
         ),
         has_just_failed=may_be_changed

@@ -31,6 +31,10 @@ from engine.core.types import (
     RevertRequested,
     RollBack,
 )
+from engine.diagnosis.collection import collect_evidence
+from engine.diagnosis.direct_causes import Outage
+from engine.diagnosis.mechanisms import processes
+from engine.diagnosis.model import Strength
 from engine.incidents.postmortem.action_items import derive_action_items
 from engine.incidents.views.plan_warnings import plan_warning
 from engine.telemetry.probe_failures import REFUSED, status_reason
@@ -247,6 +251,23 @@ def test_a_proxy_that_cannot_reach_its_backend_after_a_change_is_at_fault() -> N
     site.probe_failure = status_reason(503)
     site.execute()
     assert (site.cause.service, site.cause.fault) == (PROXY, FaultKind.BAD_SETTINGS)
+
+
+def test_a_crash_is_not_confirmed_as_the_cause_once_its_release_is_undone():
+    site = DeployedSite()
+    site.deploy(answers(502))
+    site.probe_failure = status_reason(502)
+    site.run(4)
+    site.crash(WEB, "signal 6")
+    site.run(2)
+    site.fixed.add(WEB)
+    site.execute()
+    site.run(4)
+    outage = Outage(frozenset({WEB}), site.now_ms - 30_000)
+    evidence = collect_evidence(
+        site.incidents[0], site.council, site.windows[0], outage, site.now_ms
+    )
+    assert [(it.service, it.strength) for it in processes(evidence)] == [(WEB, Strength.POSSIBLE)]
 
 
 def test_a_crash_at_start_waits_for_the_report_of_its_change() -> None:
