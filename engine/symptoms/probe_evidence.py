@@ -267,8 +267,13 @@ def probe_passed_since(window: SlidingWindow, service: ServiceName, since_ms: in
     return not newest.counts.errors and _intermittent(series, 0, newest.end_ms) is None
 
 
-def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
-    """Return since when the user-facing probes or the users' own requests have been failing, or None."""
+def user_impact_since_ms(
+    window: SlidingWindow, now_ms: int, *, observed: bool = False
+) -> int | None:
+    """Return since when the user-facing probes or the users' own requests have been failing, or None.
+
+    A probe's failure is dated from its last success or, with ``observed``, from its first failure.
+    """
     asked = [
         recent_streak(it, 0, now_ms)
         for link, it in window.links.items()
@@ -279,7 +284,8 @@ def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
         for it in window.checks.critical(now_ms)
         if it.is_traffic and not it.is_silence and it.check.fault is not FaultKind.SLOW
     ]
-    return min((*logged, *(it.since_ms for it in asked if it.errors)), default=None)
+    probed = (it.asked_ms if observed else it.since_ms for it in asked if it.errors)
+    return min((*logged, *probed), default=None)
 
 
 def latest_probe_results(

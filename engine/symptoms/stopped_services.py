@@ -27,7 +27,7 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
     if stopped_ms is None or view is None or not view.is_overdue(now_ms):
         return False
     from_ms = stopped_ms - SHUTDOWN_MS
-    impact_ms = user_impact_since_ms(window, now_ms)
+    impact_ms = user_impact_since_ms(window, now_ms, observed=True)
     if impact_ms is not None and impact_ms < from_ms:
         return False  # The service may have been stopped because of the outage.
     needing = {service, *dependents_of(window.manifest, service)}

@@ -117,7 +117,7 @@ class Site:
         """Why the checks cannot run, if they cannot."""
         self.checked_service = ""
         """The service that the checks cover. If empty, they cover the machine."""
-        self.is_reporting = True
+        self.is_reporting = self.is_probing = True
         self.has_status = has_status
         """Whether the orchestrator responds."""
         self.probe_failure = ""
@@ -202,7 +202,7 @@ class Site:
         seen: list[Observation] = []
         if self.has_status:
             seen.append(StatusObservation(self.now_ms, self._status()))
-        if self.now_ms % 3_000 == 0:
+        if self.is_probing and self.now_ms % 3_000 == 0:
             self._probes += 1
             self._failed_probes += bool(self.probe_failure)
             probe = LinkObservation(self.now_ms, USERS, PROXY, self._probes, self._failed_probes)

@@ -260,6 +260,16 @@ def test_a_forgotten_dependency_is_named_and_started_with_approval() -> None:
     assert site.council.mode(plan) is Policy.ASK
 
 
+def test_a_stop_between_two_rare_probes_does_not_seem_to_follow_the_outage():
+    site = site_with()
+    site.is_probing = False
+    site.run(24, step_s=4)
+    stop(site, REDIS)
+    site.is_probing, site.probe_failure = True, "status 500"
+    site.run(40, step_s=2)
+    assert [type(it) for it in waiting_plan(site).actions] == [StartService]
+
+
 def test_requests_that_hung_during_a_stop_open_no_second_incident() -> None:
     site = site_with()
     stop(site, REDIS)
