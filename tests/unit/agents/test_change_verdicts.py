@@ -259,9 +259,8 @@ def test_a_crash_is_not_confirmed_as_the_cause_once_its_release_is_undone():
     site.probe_failure = status_reason(502)
     site.run(4)
     site.crash(WEB, "signal 6")
-    site.run(2)
-    site.fixed.add(WEB)
     site.execute()
+    site.fixed.add(WEB)
     site.run(4)
     outage = Outage(frozenset({WEB}), site.now_ms - 30_000)
     evidence = collect_evidence(
