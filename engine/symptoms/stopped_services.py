@@ -27,10 +27,15 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
     if stopped_ms is None or view is None or not view.is_overdue(now_ms):
         return False
     from_ms = stopped_ms - SHUTDOWN_MS
-    impact_ms = user_impact_since_ms(window, now_ms, observed=True)
-    if impact_ms is not None and impact_ms < from_ms:
-        return False  # The service may have been stopped because of the outage.
     needing = {service, *dependents_of(window.manifest, service)}
+    onsets = [user_impact_since_ms(window, now_ms, observed=True)]
+    onsets += (
+        it.failing_since_ms
+        for link, it in window.links.items()
+        if window.is_own_page(link) and link[1] in needing
+    )
+    if any(it is not None and it < from_ms for it in onsets):
+        return False  # The service may have been stopped because of the outage.
     return is_missed(window, service, now_ms) or any(
         it.onset_ms >= from_ms and not needing.isdisjoint((it.service, *it.affected))
         for it in window.checks.critical(now_ms)

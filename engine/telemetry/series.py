@@ -139,6 +139,8 @@ class LinkSeries:
         """Age of the data at the time of each reading (``LinkObservation.lag_ms``)."""
         self.excuses_lateness = False
         """Whether this machine was recently starved of CPU (``own_time``)."""
+        self.failing_since_ms: int | None = None
+        """Since when all requests have failed, on a link that had a success. It outlasts the readings."""
         self._times: deque[int] = deque()
         self._totals: deque[tuple[int, ...]] = deque()
         self._last_raw: tuple[int, ...] = ()
@@ -211,6 +213,7 @@ class LinkSeries:
             self.resets += reset
             grown = raw if reset else map(sub, raw, self._last_raw)
             self._totals.append(tuple(map(add, self._totals[-1], grown)))
+            self._track_failure(seen.at_ms)
         self._last_raw = raw
         self.lag_ms = seen.lag_ms
         self._times.append(seen.at_ms)
@@ -221,6 +224,14 @@ class LinkSeries:
             self._times.popleft()
             self._totals.popleft()
         return True
+
+    def _track_failure(self, now_ms: int) -> None:
+        before, after = self._totals[-2], self._totals[-1]
+        requests, errors = after[0] - before[0], after[1] - before[1]
+        if requests > errors:
+            self.failing_since_ms = None
+        elif errors and self.failing_since_ms is None and before[0] > before[1]:
+            self.failing_since_ms = now_ms
 
     def _learn(self, now_ms: int) -> None:
         """Update the baseline with the call counts that are now more than 15 seconds old."""

@@ -41,6 +41,7 @@ from engine.remediation.user_actions import BindingsWithActions, UserAction
 from engine.summary.builder import build_summary
 from engine.summary.formatting import describe_problem
 from engine.summary.guarded_phrases import irreversibility_warning
+from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.records import label_digests
 from engine.telemetry.samples import AlertObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site
@@ -313,6 +314,13 @@ def test_other_stopped_services_stay_stopped(scene: Callable[[Site], None]) -> N
     scene(site)
     site.run(60, step_s=2)
     assert not any(isinstance(it, StartService) for it in site.actions)
+
+
+def test_a_stop_during_an_outage_does_not_become_its_cause_when_old_probes_expire():
+    site = site_with()
+    _stopped_during_an_outage(site)
+    site.run(180, step_s=6)
+    assert not is_forgotten(site.windows[0], REDIS, site.now_ms)
 
 
 # --- Stuck workers ---
