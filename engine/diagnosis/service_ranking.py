@@ -305,7 +305,8 @@ def _collect_input(
     ]
     for name in (*new_errors(window, now_ms), *crashing):
         if impact_ms is not None and onset_ms(seen[name], facts[name]) is None:
-            seen[name] = seen[name]._replace(onset_ms=_after_rollout(impact_ms, facts[name]))
+            began_ms = _after_rollout(window, name, facts[name], impact_ms, now_ms)
+            seen[name] = seen[name]._replace(onset_ms=began_ms)
     graph = _with_unobserved_calls(
         _without_healthy_store_callers(graph, facts, seen), manifest, facts, window, now_ms
     )
@@ -322,13 +323,24 @@ def _collect_input(
     )
 
 
-def _after_rollout(impact_ms: int, fact: ServiceFacts) -> int:
+def _after_rollout(
+    window: SlidingWindow, service: str, fact: ServiceFacts, impact_ms: int, now_ms: int
+) -> int:
     """Return the onset of a service's fault, given that users have been affected since ``impact_ms``.
 
     Failures just before a change went live come from stopping the old process, not from the fault.
+    If the change falls between two probes, the service's log shows whether the fault came first.
     """
     live_ms = fact.newest_change_ms or 0
-    return live_ms if 0 < live_ms - impact_ms <= STOP_OUTAGE_MS else impact_ms
+    stop_ms = live_ms - STOP_OUTAGE_MS
+    observed_ms = user_impact_since_ms(window, now_ms, observed=True) or impact_ms
+    failed_before = observed_ms < stop_ms or (
+        impact_ms < stop_ms
+        and any(
+            it.level in ("error", "critical") for it in window.logs(service, impact_ms, live_ms)
+        )
+    )
+    return impact_ms if failed_before else max(live_ms, impact_ms)
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:

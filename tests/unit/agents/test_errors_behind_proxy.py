@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.planner import AgentPlanner, Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import FaultKind, Hypothesis, InstanceId, PlanProposed, ServiceName
@@ -74,6 +74,8 @@ class Site:
         self.plans: list[PlanProposed] = []
         self.has_health_check = has_health_check
         self.requests = self.errors = 0
+        self.is_probing = True
+        self.releases = dict.fromkeys(self.looks, (ReleaseChange("1", BEGAN_MS - 3_600_000),))
         self.run(40, 200, *routine)
 
     def restart(self, service: ServiceName) -> None:
@@ -83,7 +85,7 @@ class Site:
         for _ in range(seconds):
             self.now_ms += 1_000
             seen: list[Observation] = [StatusObservation(self.now_ms, self._status())]
-            if self.now_ms % 3_000 == 0:
+            if self.is_probing and self.now_ms % 3_000 == 0:
                 reason = status_reason(status) if status != 200 else ""
                 self.requests, self.errors = self.requests + 1, self.errors + bool(reason)
                 probe = LinkObservation(self.now_ms, USERS, PROXY, self.requests, self.errors)
@@ -106,8 +108,11 @@ class Site:
         statuses = []
         for name, look in self.looks.items():
             self.courses[name], _ = track_lifecycle(name, self.courses.get(name), look, self.now_ms)
-            instance = InstanceId(look.pid, look.started_ms, "1")
-            statuses.append(ServiceStatus(name, look.alive, instance, life=self.courses[name].life))
+            instance = InstanceId(look.pid, look.started_ms, self.releases[name][-1].release)
+            life = self.courses[name].life
+            statuses.append(
+                ServiceStatus(name, look.alive, instance, changes=self.releases[name], life=life)
+            )
         return FleetStatus(tuple(statuses))
 
     @property
@@ -164,6 +169,21 @@ def test_an_error_of_an_earlier_outage_is_not_routine() -> None:
     site.run(10, 500, TYPE_ERROR)
 
     assert list(new_errors(site.windows[0], site.now_ms)) == [SHOP]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "kind"), [((), FaultKind.BAD_DEPLOY), ((TYPE_ERROR,), FaultKind.ERRORS)]
+)
+def test_a_release_between_two_rare_probes_is_blamed_unless_the_errors_came_first(earlier, kind):
+    site = Site()
+    site.is_probing = False
+    site.run(30, 200, *earlier)
+    site.restart(SHOP)
+    site.releases[SHOP] += (ReleaseChange("2", site.now_ms),)
+    site.is_probing = True
+    site.run(22, 500, TYPE_ERROR)
+
+    assert (site.suspect.service, site.suspect.kind) == (SHOP, kind)
 
 
 def test_a_routine_error_explains_no_outage() -> None:
