@@ -527,8 +527,12 @@ class AgentPlanner:
 
     def _still_fails(self, incident: IncidentLifecycleState, now: Now) -> bool:
         since_ms = now.unix_ms - AFTERMATH_MS
+        cause = self._council.causes.get(incident.key)
+        is_explained = cause is not None and cause.confirmed is not None
         return any(
-            not rests_on_old_requests(self._window, it.signal, since_ms, now.unix_ms)
+            not rests_on_old_requests(
+                self._window, it.signal, since_ms, now.unix_ms, is_explained=is_explained
+            )
             for it in self._lookout.signs_of(incident, now)
         )
 

@@ -6,6 +6,7 @@ has the signal kind ``EVENTS``. Findings are suppressed during restarts and depl
 
 from collections.abc import Mapping
 
+from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.consensus.cluster.finding_refs import VISITORS as VISITORS
 from engine.consensus.cluster.finding_refs import machine_subject, site_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -114,16 +115,26 @@ def bad_requests_since(
 
 
 def rests_on_old_requests(
-    window: SlidingWindow, signal: SignalId, since_ms: int, now_ms: int
+    window: SlidingWindow,
+    signal: SignalId,
+    since_ms: int,
+    now_ms: int,
+    *,
+    is_explained: bool = False,
 ) -> bool:
     """Check whether ``signal`` comes from errors in an access log that has had only successes since ``since_ms``.
 
-    The counts cover all routes, so they cannot clear a rare route on which most requests have failed.
+    The counts cover all routes, so they clear a route on which most requests have failed only if
+    a confirmed cause accounts for those failures (``is_explained``).
     """
     if signal.kind is not SignalKind.ERRORS:
         return False
     own = [it for it in window.checks.critical(now_ms) if signal_of(it, window.manifest) == signal]
-    if not own or any(it.is_site_outage or it.value >= MOSTLY_BAD_PERMILLE for it in own):
+    if not own or any(it.is_site_outage for it in own):
+        return False
+    if not is_explained and any(
+        it.check.id == ROUTE_ERRORS.id and it.value >= MOSTLY_BAD_PERMILLE for it in own
+    ):
         return False
     bad, requests = bad_requests_since(window, signal.service, since_ms, FaultKind.ERRORS)
     return requests > 0 and not bad

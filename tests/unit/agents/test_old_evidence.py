@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.datastores.redis import MEMORY
-from engine.checks.traffic.findings import LATENCY
+from engine.checks.traffic.findings import LATENCY, ROUTE_ERRORS, SITE_ERRORS
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
@@ -68,12 +68,13 @@ def test_slow_requests_do_not_revive_the_errors_of_a_closed_incident(failing_per
     assert bool(found) == bool(failing_per_s)
 
 
-def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause():
-    site = Site(checks={**CHECKS, MEMORY.id: MEMORY})
+@pytest.mark.parametrize(("check", "permille"), [(ERRORS, 150), (ROUTE_ERRORS, 1_000)])
+def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause(check, permille):
+    site = Site(checks={**CHECKS, MEMORY.id: MEMORY, check.id: check})
     site.find(MEMORY, REDIS)
     site.failing_per_s = 2
     log(site, OOM, 10)
-    site.find(ERRORS, WEB, value=150, limit=9)
+    site.find(check, WEB, value=permille, limit=9)
     site.failed = (FailedRequests(service=WEB, name="POST /login", status=500),)
     log(site, OOM, 4)
     site.failing_per_s = 0
@@ -87,12 +88,13 @@ def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause():
 @pytest.mark.parametrize(
     ("check", "permille", "requests_per_s", "is_suspect"),
     [
-        (ERRORS, 150, 10, False),
-        (ERRORS, 150, 0, True),
-        (ERRORS, 1_000, 10, True),
-        (LATENCY, 400, 10, True),
+        (ROUTE_ERRORS, 150, 10, False),
+        (SITE_ERRORS, 1_000, 10, False),
+        (SITE_ERRORS, 150, 0, True),
+        (ROUTE_ERRORS, 1_000, 10, True),
+        (LATENCY, 600, 10, True),
     ],
-    ids=["served", "silent", "rare broken route", "slow within the SLO"],
+    ids=["served route", "served site", "silent", "rare broken route", "slow within the SLO"],
 )
 def test_only_a_minute_of_successes_clears_a_suspect(check, permille, requests_per_s, is_suspect):
     site = Site(checks={check.id: check})
