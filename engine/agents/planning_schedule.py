@@ -31,6 +31,17 @@ RESTING_INTERVAL_MS = 4_000
 CHRONIC_MS = 300_000
 """A failure that has lasted this long, such as that of an abandoned site, is no longer news."""
 MAX_TRACKED = 4_096
+OVERLOAD_WAIT_MS = 20
+"""A step that waited less than this for a CPU has met only ordinary contention."""
+PAUSE_FACTOR, MAX_PAUSE_MS = 10, 750
+
+
+def overload_pause_ms(waited_ms: float) -> float:
+    """Return how long to pause after a step that waited ``waited_ms`` for a CPU.
+
+    Without the pause, the planners on an overloaded machine delay consensus and the services' recovery.
+    """
+    return min(PAUSE_FACTOR * waited_ms, MAX_PAUSE_MS) if waited_ms >= OVERLOAD_WAIT_MS else 0
 
 
 class PlanningSchedule(IdleSchedule):

@@ -10,7 +10,7 @@ import structlog
 
 from engine.agents.detecting_window import create_window
 from engine.agents.planner import AgentPlanner, Now
-from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
+from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule, overload_pause_ms
 from engine.agents.records.accusations import Accusations
 from engine.agents.records.observation_recorder import ObservationRecorder
 from engine.agents.vote.statement_log import StatementFile
@@ -42,6 +42,7 @@ from engine.core.codec import encode
 from engine.core.interfaces import Bus
 from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
+from engine.core.process.cpu_wait import waited_ms
 from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.instance_lock import acquire_instance_lock
@@ -408,6 +409,7 @@ class Agent:
                 self._scheduler.keep_active(ACTIVE_MARGIN_S)
             if not self._schedule.take_turn(now.monotonic_ms):
                 continue
+            waited_before_ms = waited_ms()
             self._sum_up()
             self._recorder.record_probes(
                 latest_probe_results(self._id, self._window, now.unix_ms), now
@@ -417,6 +419,8 @@ class Agent:
                 self._say([operation])
             if observations := self._recorder.due(now):
                 self._say(observations)
+            if pause_ms := overload_pause_ms(waited_ms() - waited_before_ms):
+                await asyncio.sleep(pause_ms / 1_000)
 
     def _now(self) -> Now:
         return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)

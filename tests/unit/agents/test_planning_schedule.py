@@ -2,7 +2,12 @@
 
 import pytest
 
-from engine.agents.planning_schedule import ATTENTION_MS, CHRONIC_MS, PlanningSchedule
+from engine.agents.planning_schedule import (
+    ATTENTION_MS,
+    CHRONIC_MS,
+    PlanningSchedule,
+    overload_pause_ms,
+)
 from engine.checks.model import CheckReport, RequestTotals
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.types import ServiceName
@@ -95,3 +100,8 @@ def test_a_check_that_keeps_failing_stops_being_news_until_it_has_passed_again()
     schedule.see(failed, 2 * CHRONIC_MS)
 
     assert schedule.is_busy(2 * CHRONIC_MS)
+
+
+def test_only_overload_pauses_the_planner_and_never_for_a_second():
+    assert overload_pause_ms(0) == overload_pause_ms(5) == 0
+    assert 0 < overload_pause_ms(30) < overload_pause_ms(60_000) < 1_000
