@@ -51,7 +51,7 @@ from engine.diagnosis.shared_backends import (
 from engine.diagnosis.similar_incidents import weigh_by_history
 from engine.diagnosis.timing import (
     LAG_MS,
-    PROPAGATION_MS,
+    MAX_DETECTION_MS,
     RECENT_DEATH_MS,
     RECENT_ERRORS_MS,
     RECENT_WORK_MS,
@@ -123,7 +123,8 @@ def collect_evidence(
     needed = with_dependencies(initial_services(incident, manifest), manifest)
     cause = machine.causes.get(incident.key)
     confirmed = cause.confirmed.report if cause is not None and cause.confirmed else None
-    actions = (it for each in incident.attempts if each.live for it in each.live.plan.actions)
+    plans = (it.live.plan for it in incident.attempts if it.live and it.may_have_acted)
+    actions = (it for plan in plans for it in plan.actions)
     reverted = {it.service for it in actions if isinstance(it, RevertChange | RollBack)}
     return Evidence(
         now_ms=now_ms,
@@ -352,7 +353,7 @@ def _callers_left_down(
         it
         for it in manifest.callers_of(subject)
         if window.dead_for(it, now_ms)[0]
-        and _died_ms(window, it, now_ms) >= outage.onset_ms - PROPAGATION_MS
+        and _died_ms(window, it, now_ms) >= outage.onset_ms - MAX_DETECTION_MS
     }
     others = other_scopes(incident, machine.open_incidents, manifest)
     return down.difference(*(it.causes for it in others))

@@ -23,6 +23,9 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.diagnosis.collection import collect_evidence
+from engine.diagnosis.direct_causes import Outage
+from engine.diagnosis.mechanisms import processes
 from engine.incidents.postmortem.listing import row_of
 from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.views.alarms import escalation_alarms
@@ -241,6 +244,21 @@ def test_a_caller_that_dies_during_the_restart_of_its_dependency_is_restarted_to
     site.fail_users()
     site.run(70)
     assert [it.service for it in site.actions][:2] == [WEB, PROXY]
+
+
+@pytest.mark.parametrize(("lead_s", "is_suspect"), [(30, True), (65, False)])
+def test_a_caller_that_died_long_before_an_outage_is_no_suspect_in_it(lead_s, is_suspect):
+    site = Site()
+    site.kill(WEB)
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+    execute_restart(site, WEB)
+    site.kill(PROXY)
+    outage = Outage(frozenset({WEB}), site.now_ms + 1_000 * lead_s)
+    site.run(70, step_s=70)  # No agent diagnoses the caller in the meantime.
+    evidence = collect_evidence(
+        site.incidents[0], site.council, site.windows[0], outage, site.now_ms
+    )
+    assert (PROXY in {it.service for it in processes(evidence)}) is is_suspect
 
 
 def test_a_fault_that_returns_in_a_running_process_needs_approval() -> None:
