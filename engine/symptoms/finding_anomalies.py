@@ -124,7 +124,7 @@ def rests_on_old_requests(
 ) -> bool:
     """Check whether ``signal`` comes from errors in an access log that has had only successes since ``since_ms``.
 
-    The counts cover all routes, so they clear a route on which most requests have failed only if
+    The counts cover all sites and routes, so they clear one on which most requests have failed only if
     a confirmed cause accounts for those failures (``is_explained``).
     """
     if signal.kind is not SignalKind.ERRORS:
@@ -132,8 +132,10 @@ def rests_on_old_requests(
     own = [it for it in window.checks.critical(now_ms) if signal_of(it, window.manifest) == signal]
     if not own or any(it.is_site_outage for it in own):
         return False
+    has_several_sites = len(window.checks.sites) > 1
     if not is_explained and any(
-        it.check.id == ROUTE_ERRORS.id and it.value >= MOSTLY_BAD_PERMILLE for it in own
+        (has_several_sites or it.check.id == ROUTE_ERRORS.id) and it.value >= MOSTLY_BAD_PERMILLE
+        for it in own
     ):
         return False
     bad, requests = bad_requests_since(window, signal.service, since_ms, FaultKind.ERRORS)

@@ -28,13 +28,15 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         return False
     from_ms = stopped_ms - SHUTDOWN_MS
     needing = {service, *dependents_of(window.manifest, service)}
-    onsets = [user_impact_since_ms(window, now_ms, observed=True)]
-    onsets += (
+    failing = (
         it.failing_since_ms
         for link, it in window.links.items()
         if window.is_own_page(link) and link[1] in needing
     )
-    if any(it is not None and it < from_ms for it in onsets):
+    # The newest failure counts, so that a site that has long been broken hides no other site's outage.
+    newest_ms = max(filter(None, failing), default=None)
+    impact_ms = user_impact_since_ms(window, now_ms, observed=True)
+    if any(it is not None and it < from_ms for it in (newest_ms, impact_ms)):
         return False  # The service may have been stopped because of the outage.
     return is_missed(window, service, now_ms) or any(
         it.onset_ms >= from_ms and not needing.isdisjoint((it.service, *it.affected))

@@ -172,7 +172,12 @@ def test_an_error_of_an_earlier_outage_is_not_routine() -> None:
 
 
 @pytest.mark.parametrize(
-    ("earlier", "kind"), [((), FaultKind.BAD_DEPLOY), ((TYPE_ERROR,), FaultKind.ERRORS)]
+    ("earlier", "kind"),
+    [
+        ((), FaultKind.BAD_DEPLOY),
+        (((SHOP, "mail was not sent"),), FaultKind.BAD_DEPLOY),
+        ((TYPE_ERROR,), FaultKind.ERRORS),
+    ],
 )
 def test_a_release_between_two_rare_probes_is_blamed_unless_the_errors_came_first(earlier, kind):
     site = Site()

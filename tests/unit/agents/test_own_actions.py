@@ -43,7 +43,7 @@ from engine.summary.formatting import describe_problem
 from engine.summary.guarded_phrases import irreversibility_warning
 from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.records import label_digests
-from engine.telemetry.samples import AlertObservation
+from engine.telemetry.samples import USERS, AlertObservation, LinkObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site
 from tests.unit.agents.test_manual_actions import BOT, request, run_until, with_client
 
@@ -321,6 +321,18 @@ def test_a_stop_during_an_outage_does_not_become_its_cause_when_old_probes_expir
     _stopped_during_an_outage(site)
     site.run(180, step_s=6)
     assert not is_forgotten(site.windows[0], REDIS, site.now_ms)
+
+
+def test_a_site_that_has_long_been_broken_hides_no_forgotten_service():
+    site = site_with()
+    window = site.windows[0]
+    for age_s, requests, errors in ((900, 0, 0), (890, 1, 0), (880, 2, 1)):
+        window.add(LinkObservation(site.now_ms - 1_000 * age_s, USERS, WEB, requests, errors))
+    assert window.links[USERS, WEB].failing_since_ms is not None
+    stop(site, REDIS)
+    site.fail_users()
+    site.run(30, step_s=6)
+    assert is_forgotten(window, REDIS, site.now_ms)
 
 
 # --- Stuck workers ---
