@@ -333,17 +333,18 @@ def _after_rollout(
     """
     live_ms = fact.newest_change_ms or 0
     stop_ms = live_ms - STOP_OUTAGE_MS
+    if impact_ms >= stop_ms:
+        return max(live_ms, impact_ms)
     observed_ms = user_impact_since_ms(window, now_ms, observed=True) or impact_ms
     current = {
         it.template
         for it in window.logs(service, live_ms + 1, now_ms)
         if it.level in ("error", "critical")
     }
-    failed_before = observed_ms < stop_ms or (
-        impact_ms < stop_ms
-        and any(it.template in current for it in window.logs(service, impact_ms, live_ms))
+    failed_before = observed_ms < stop_ms or any(
+        it.template in current for it in window.logs(service, impact_ms, live_ms)
     )
-    return impact_ms if failed_before else max(live_ms, impact_ms)
+    return impact_ms if failed_before else live_ms
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
