@@ -124,8 +124,8 @@ def rests_on_old_requests(
 ) -> bool:
     """Check whether ``signal`` comes from errors in an access log that has had only successes since ``since_ms``.
 
-    The counts cover all sites and routes, so they clear one on which most requests have failed only if
-    a confirmed cause accounts for those failures (``is_explained``).
+    The successes may come from other routes or sites. A route or site on which most requests have failed
+    therefore still counts as failing, unless the incident has a confirmed cause (``is_explained``).
     """
     if signal.kind is not SignalKind.ERRORS:
         return False
