@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckReport, FindingSeverity
 from engine.core.idle_schedule import IDLE_INTERVAL_MS, IdleSchedule
+from engine.symptoms.probe_evidence import CHRONIC_MS
 from engine.telemetry.logs import PROBLEM_LEVELS
 from engine.telemetry.samples import (
     USERS,
@@ -28,8 +29,6 @@ ATTENTION_MS = 30_000
 """How long no step is skipped after a sign of trouble. Many rules wait for a symptom to last."""
 RESTING_INTERVAL_MS = 4_000
 """Interval between steps once nothing notable has been observed for ``ATTENTION_MS``."""
-CHRONIC_MS = 300_000
-"""A failure that has lasted this long, such as that of an abandoned site, is no longer news."""
 MAX_TRACKED = 4_096
 OVERLOAD_WAIT_MS = 20
 """A step that waited less than this for a CPU has met only ordinary contention."""

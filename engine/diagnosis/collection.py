@@ -66,7 +66,6 @@ from engine.symptoms.change_suspects import (
     suspected,
     suspected_release_ms,
 )
-from engine.symptoms.clean_exits import is_missed
 from engine.symptoms.exception_surges import last_new_exception
 from engine.symptoms.exits import was_killed, was_signalled
 from engine.symptoms.finding_anomalies import location_of, signal_of
@@ -79,7 +78,7 @@ from engine.symptoms.orchestrator_findings import (
 from engine.symptoms.persistent_slowness import may_be_only_slow
 from engine.symptoms.service_internals import settings_changed_ms
 from engine.symptoms.site_outages import relaying_proxies, unrelated_backends
-from engine.symptoms.stopped_services import is_forgotten
+from engine.symptoms.stopped_services import counts_as_down, is_forgotten
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.probe_failures import TIMEOUT, status_reason
@@ -228,7 +227,7 @@ def _service_evidence(
 ) -> ServiceEvidence:
     is_halted, is_dead = window.is_halted(service, now_ms), window.dead_for(service, now_ms)[0] > 0
     life = window.life(service) if is_stopped(window, service) else None
-    is_missing = life is not None and is_missed(window, service, now_ms)
+    is_missing = life is not None and counts_as_down(window, service, now_ms)
     polls, dead_ms = window.dead_for(service, now_ms, RECENT_DEATH_MS)
     recent_polls, recent_ms = window.dead_for(service, now_ms, REPORT_DELAY_MS)
     line = find_cause_line(window, service, now_ms)

@@ -3,7 +3,7 @@
 An incident's causes are the targets of its latest plan, or else the suspect of its latest
 diagnosis. Symptoms in their direct and indirect callers belong to the incident. Until a cause is
 named, any service that is connected by calls to the first symptoms may be the cause. A failure
-outside the scope is a separate incident, and so is one that begins later (``belonging``).
+outside the scope is a separate incident, and so is one that begins later (``symptom_attribution``).
 """
 
 from collections.abc import Iterable

@@ -11,7 +11,7 @@ from engine.diagnosis.timing import RECENTLY_RECOVERED_MS
 from engine.symptoms.backlogs import growing_queue
 from engine.symptoms.broken_links import answers_any_caller
 from engine.symptoms.check_causes import fails_tls, restart_cannot_fix
-from engine.symptoms.clean_exits import has_quit_unmissed, is_missed
+from engine.symptoms.clean_exits import has_quit_unmissed
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.exits import down_reports
 from engine.symptoms.forecasts import forecasts
@@ -20,6 +20,7 @@ from engine.symptoms.orchestrator_findings import current_findings
 from engine.symptoms.persistent_slowness import LOOK_BACK_MS, is_slow_but_working
 from engine.symptoms.probe_evidence import services_blocking_users
 from engine.symptoms.service_internals import internal_state
+from engine.symptoms.stopped_services import counts_as_down
 from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
@@ -126,7 +127,7 @@ def _downtime(
     if has_quit_unmissed(window, service, now_ms):
         return 0, 0
     view = window.life(service)
-    if view is not None and is_stopped(window, service) and is_missed(window, service, now_ms):
+    if view is not None and is_stopped(window, service) and counts_as_down(window, service, now_ms):
         # It was stopped on purpose, but counts as down so that its failing callers are not blamed.
         return STOPPED_WEIGHT, now_ms - view.life.since_ms
     if gone:

@@ -16,7 +16,6 @@ from engine.core.types import (
     AgentId,
     AgentProbeReport,
     Anomaly,
-    FaultKind,
     ServiceName,
     SignalId,
     SignalKind,
@@ -28,6 +27,7 @@ from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, SlidingWindow, probe_source_name
 
 __all__ = [
+    "CHRONIC_MS",
     "FAILED_PROBE_PERMILLE",
     "MIN_BLOCKED_MS",
     "ProbeStreak",
@@ -62,6 +62,8 @@ INTERMITTENT_FAILURES = 3
 """So many failed probes within ``INTERMITTENT_MS`` are an outage even with good ones between them."""
 STEADY_AFTER = 6
 """Good probes in a row that end intermittent failures. One round of follow-up requests provides them."""
+CHRONIC_MS = 300_000
+"""A failure that has lasted this long, such as that of an abandoned site, is no longer news."""
 MIN_WAITING = 3
 """Fewer waiting connections are no reason to probe out of turn. A healthy service often has one or two."""
 _UNDIAGNOSED_STATUSES = frozenset({IncidentStatus.CLAIMED, IncidentStatus.OPEN})
@@ -279,11 +281,7 @@ def user_impact_since_ms(
         for link, it in window.links.items()
         if window.is_own_page(link)
     ]
-    logged = [
-        it.onset_ms
-        for it in window.checks.critical(now_ms)
-        if it.is_traffic and not it.is_silence and it.check.fault is not FaultKind.SLOW
-    ]
+    logged = [it.onset_ms for it in window.checks.critical(now_ms) if it.shows_failed_requests]
     probed = (it.asked_ms if observed else it.since_ms for it in asked if it.errors)
     return min((*logged, *probed), default=None)
 

@@ -1,9 +1,12 @@
 """Recognizes a service that somebody stopped and forgot, although others need it. No I/O."""
 
+from collections.abc import Set as AbstractSet
+
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ChangeInitiator, ServiceName
 from engine.symptoms.clean_exits import SHUTDOWN_MS, is_missed
-from engine.symptoms.probe_evidence import user_impact_since_ms
+from engine.symptoms.probe_evidence import CHRONIC_MS, recent_streak
+from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import dependents_of
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -28,18 +31,59 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         return False
     from_ms = stopped_ms - SHUTDOWN_MS
     needing = {service, *dependents_of(window.manifest, service)}
-    failing = (
-        it.failing_since_ms
-        for link, it in window.links.items()
-        if window.is_own_page(link) and link[1] in needing
-    )
-    # The newest failure counts, so that a site that has long been broken hides no other site's outage.
-    newest_ms = max(filter(None, failing), default=None)
-    impact_ms = user_impact_since_ms(window, now_ms, observed=True)
-    if any(it is not None and it < from_ms for it in (newest_ms, impact_ms)):
-        return False  # The service may have been stopped because of the outage.
-    return is_missed(window, service, now_ms) or any(
-        it.onset_ms >= from_ms and not needing.isdisjoint((it.service, *it.affected))
+    new = [
+        it
         for it in window.checks.critical(now_ms)
         if it.is_traffic
+        and it.onset_ms >= from_ms
+        and not needing.isdisjoint((it.service, *it.affected))
+    ]
+    newly_down = {it.site for it in new if it.is_site_outage}
+    if _failed_before(window, needing, newly_down, from_ms, now_ms):
+        return False  # The service may have been stopped because of the outage.
+    return bool(new) or is_missed(window, service, now_ms)
+
+
+def counts_as_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a stopped service's callers fail, or a site that needs it went down soon after the stop."""
+    if is_missed(window, service, now_ms):
+        return True
+    stopped_ms = manual_stop_ms(window, service, now_ms)
+    return (
+        stopped_ms is not None
+        and any(
+            -SHUTDOWN_MS <= it.onset_ms - stopped_ms < CHRONIC_MS
+            and service in services_behind(it, window)
+            for it in window.checks.critical(now_ms)
+            if it.is_site_outage
+        )
+        and is_forgotten(window, service, now_ms)
+    )
+
+
+def _failed_before(
+    window: SlidingWindow,
+    needing: AbstractSet[str],
+    newly_down: AbstractSet[str],
+    from_ms: int,
+    now_ms: int,
+) -> bool:
+    """Check whether users have been affected since before ``from_ms``.
+
+    A site that had long been broken does not count if another one has gone down since.
+    """
+    chronic_ms = from_ms - CHRONIC_MS
+    critical = window.checks.critical(now_ms)
+    earlier = [it for it in critical if it.shows_failed_requests and it.onset_ms < from_ms]
+    is_another_down = bool(newly_down - {it.site for it in earlier})
+    if not all(is_another_down and it.site and it.onset_ms < chronic_ms for it in earlier):
+        return True
+    probes = {link[1]: it for link, it in window.links.items() if window.is_own_page(link)}
+    onsets = {name: it.failing_since_ms for name, it in probes.items() if it.failing_since_ms}
+    if is_another_down or any(name in needing and it >= from_ms for name, it in onsets.items()):
+        probes = {name: it for name, it in probes.items() if onsets.get(name, now_ms) >= chronic_ms}
+    # A streak covers intermittent failures, but only for as long as the probe's results are kept.
+    streaks = (recent_streak(it, 0, now_ms) for it in probes.values())
+    return any(it.errors and it.asked_ms < from_ms for it in streaks) or any(
+        onsets.get(name, now_ms) < from_ms for name in probes if name in needing
     )

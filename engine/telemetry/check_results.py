@@ -113,6 +113,10 @@ class TrackedFinding(NamedTuple):
         """
         return self.is_traffic and self.check.fault is FaultKind.UNREACHABLE
 
+    @property
+    def shows_failed_requests(self) -> bool:
+        return self.is_traffic and not self.is_silence and self.check.fault is not FaultKind.SLOW
+
     def triggers(self, spec: ServiceSpec, trigger: CommandTrigger) -> bool:
         """Check whether the finding matches a user-defined action of a service, at any severity.
 

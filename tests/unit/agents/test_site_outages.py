@@ -23,6 +23,7 @@ from engine.core.types import (
     MuteStarted,
     SignalId,
     SignalKind,
+    StartService,
 )
 from engine.diagnosis.scope import causes_of
 from engine.diagnosis.shared_backends import without_claimed_lines
@@ -40,6 +41,7 @@ from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, WEB, WIKI, WORKER, Site
+from tests.unit.agents.test_own_actions import stop
 
 BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.test": PROXY}
 
@@ -91,6 +93,41 @@ def test_a_dead_database_is_one_incident_whose_headline_names_its_sites(server):
     assert headline(build_summary(incident, server.council)).startswith(
         "admin.test and shop.test: db crashed"
     )
+
+
+@pytest.mark.parametrize("probe_failure", ["", "status 500"])
+def test_a_forgotten_database_is_started_although_another_site_has_long_been_down(
+    server, probe_failure
+):
+    server.probe_failure = probe_failure
+    fail(server, "wiki.test", 500)
+    server.run(360, step_s=12)
+    stop(server, DB)
+    fail(server, "shop.test", 500)
+    server.run(60, step_s=3)
+
+    assert open_sites(server) == [["shop.test"], ["wiki.test"]]
+    assert {it.service for it in server.actions if isinstance(it, StartService)} == {DB}
+
+
+@pytest.mark.parametrize(
+    ("name", "pause_s", "started"),
+    [
+        ("shop.test", 0, {DB}),
+        ("shop.test", 360, set()),
+        ("files.test", 0, set()),
+        ("wiki.test", 0, set()),
+    ],
+)
+def test_a_stopped_database_is_started_only_for_a_site_that_it_took_down(
+    server, name, pause_s, started
+):
+    stop(server, DB)
+    server.run(pause_s, step_s=12)
+    fail(server, name, 500)
+    server.run(60, step_s=3)
+
+    assert {it.service for it in server.actions if isinstance(it, StartService)} == started
 
 
 def test_a_dead_proxy_is_one_incident(server):
