@@ -1,14 +1,20 @@
 """Recognizes a service that somebody stopped and forgot, although others need it. No I/O."""
 
-from collections.abc import Set as AbstractSet
+from collections.abc import Collection
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ChangeInitiator, ServiceName
+from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.clean_exits import SHUTDOWN_MS, is_missed
 from engine.symptoms.probe_evidence import CHRONIC_MS, recent_streak
 from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import dependents_of
+from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
+
+SITE_FAILS_WITHIN_MS = 60_000
+"""A site that goes down later after a stop has worked without the stopped service."""
+CLIENT_ERRORS = range(400, 500)
 
 
 def manual_stop_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
@@ -31,56 +37,70 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         return False
     from_ms = stopped_ms - SHUTDOWN_MS
     needing = {service, *dependents_of(window.manifest, service)}
-    new = [
-        it
+    if _failed_before(window, service, needing, from_ms, now_ms):
+        return False  # The service may have been stopped because of the outage.
+    return is_missed(window, service, now_ms) or any(
+        it.onset_ms >= from_ms and not needing.isdisjoint((it.service, *it.affected))
         for it in window.checks.critical(now_ms)
         if it.is_traffic
-        and it.onset_ms >= from_ms
-        and not needing.isdisjoint((it.service, *it.affected))
-    ]
-    newly_down = {it.site for it in new if it.is_site_outage}
-    if _failed_before(window, needing, newly_down, from_ms, now_ms):
-        return False  # The service may have been stopped because of the outage.
-    return bool(new) or is_missed(window, service, now_ms)
-
-
-def counts_as_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a stopped service's callers fail, or a site that needs it went down soon after the stop."""
-    if is_missed(window, service, now_ms):
-        return True
-    stopped_ms = manual_stop_ms(window, service, now_ms)
-    return (
-        stopped_ms is not None
-        and any(
-            -SHUTDOWN_MS <= it.onset_ms - stopped_ms < CHRONIC_MS
-            and service in services_behind(it, window)
-            for it in window.checks.critical(now_ms)
-            if it.is_site_outage
-        )
-        and is_forgotten(window, service, now_ms)
     )
 
 
+def counts_as_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a stopped service's callers fail, or its stop took a site down."""
+    return is_missed(window, service, now_ms) or (
+        _took_site_down(window, service, now_ms) and is_forgotten(window, service, now_ms)
+    )
+
+
+def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a site that needs ``service`` went down with its stop, and no crash or release explains that."""
+    stopped_ms = manual_stop_ms(window, service, now_ms)
+    if stopped_ms is None:
+        return False
+    paths = (
+        services_behind(it, window)
+        for it in window.checks.critical(now_ms)
+        if it.is_site_outage
+        and it.recorded.value not in CLIENT_ERRORS
+        and -SHUTDOWN_MS <= it.onset_ms - stopped_ms <= SITE_FAILS_WITHIN_MS
+    )
+    return any(
+        not any(
+            window.dead_for(it, now_ms)[0] or window.changed_ms(it, stopped_ms) is not None
+            for it in path - {service}
+        )
+        for path in paths
+        if service in path
+    )
+
+
+def _may_need(finding: TrackedFinding, service: ServiceName, window: SlidingWindow) -> bool:
+    """Check whether the site of ``finding`` needs ``service``, or is unknown."""
+    site = window.checks.sites.get(finding.site)
+    if site is None or service in services_behind(finding, window):
+        return True
+    return service in with_dependencies({ServiceName(it) for it in site.callees}, window.manifest)
+
+
 def _failed_before(
-    window: SlidingWindow,
-    needing: AbstractSet[str],
-    newly_down: AbstractSet[str],
-    from_ms: int,
-    now_ms: int,
+    window: SlidingWindow, service: ServiceName, needing: Collection[str], from_ms: int, now_ms: int
 ) -> bool:
     """Check whether users have been affected since before ``from_ms``.
 
-    A site that had long been broken does not count if another one has gone down since.
+    An unrelated site that had long been broken does not count if the stop took another one down.
     """
     chronic_ms = from_ms - CHRONIC_MS
     critical = window.checks.critical(now_ms)
     earlier = [it for it in critical if it.shows_failed_requests and it.onset_ms < from_ms]
-    is_another_down = bool(newly_down - {it.site for it in earlier})
-    if not all(is_another_down and it.site and it.onset_ms < chronic_ms for it in earlier):
+    if earlier and (
+        any(it.onset_ms >= chronic_ms or _may_need(it, service, window) for it in earlier)
+        or not _took_site_down(window, service, now_ms)
+    ):
         return True
     probes = {link[1]: it for link, it in window.links.items() if window.is_own_page(link)}
     onsets = {name: it.failing_since_ms for name, it in probes.items() if it.failing_since_ms}
-    if is_another_down or any(name in needing and it >= from_ms for name, it in onsets.items()):
+    if earlier or any(name in needing and it >= from_ms for name, it in onsets.items()):
         probes = {name: it for name, it in probes.items() if onsets.get(name, now_ms) >= chronic_ms}
     # A streak covers intermittent failures, but only for as long as the probe's results are kept.
     streaks = (recent_streak(it, 0, now_ms) for it in probes.values())

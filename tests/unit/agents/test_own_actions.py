@@ -12,7 +12,6 @@ from engine.agents.fixes.remedy import IncidentView
 from engine.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER, UNCONSUMED
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.config.loader import EngineSettings, with_bindings
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
@@ -334,30 +333,6 @@ def test_a_site_that_has_long_been_broken_hides_no_forgotten_service():
     site.fail_users()
     site.run(30, step_s=6)
     assert is_forgotten(window, REDIS, site.now_ms)
-
-
-@pytest.mark.parametrize(
-    ("broken", "broken_s", "down", "is_cause"),
-    [
-        ("old.test", 360, "shop.test", True),
-        ("old.test", 60, "shop.test", False),
-        ("shop.test", 360, "shop.test", False),
-        ("", 360, "shop.test", False),
-        ("old.test", 360, "", False),
-    ],
-)
-def test_an_earlier_outage_is_ignored_only_if_it_is_old_and_another_site_goes_down(
-    broken, broken_s, down, is_cause
-):
-    site = site_with()
-    site.probe_failure, site.failing_per_s = "status 500", 3
-    site.find(CHECKS["traffic.route_errors"], WIKI, site=broken)
-    site.run(broken_s, step_s=12)
-    stop(site, REDIS)
-    if down:
-        site.find(SITE_DOWN, WEB, object=CheckedObject("site", down), site=down)
-    site.run(60, step_s=3)
-    assert is_forgotten(site.windows[0], REDIS, site.now_ms) is is_cause
 
 
 # --- Stuck workers ---

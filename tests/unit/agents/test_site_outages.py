@@ -35,12 +35,13 @@ from engine.summary.findings import failing_sites, findings_of
 from engine.summary.formatting import describe_losses, headline
 from engine.summary.model import UserImpact
 from engine.symptoms.site_outages import awaits_site_probe, only_site_of
+from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import StatusObservation
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
-from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, WEB, WIKI, WORKER, Site
+from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, REDIS, WEB, WIKI, WORKER, Site
 from tests.unit.agents.test_own_actions import stop
 
 BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.test": PROXY}
@@ -114,7 +115,7 @@ def test_a_forgotten_database_is_started_although_another_site_has_long_been_dow
     ("name", "pause_s", "started"),
     [
         ("shop.test", 0, {DB}),
-        ("shop.test", 360, set()),
+        ("shop.test", 120, set()),
         ("files.test", 0, set()),
         ("wiki.test", 0, set()),
     ],
@@ -128,6 +129,39 @@ def test_a_stopped_database_is_started_only_for_a_site_that_it_took_down(
     server.run(60, step_s=3)
 
     assert {it.service for it in server.actions if isinstance(it, StartService)} == started
+
+
+def test_a_crash_soon_after_a_harmless_stop_is_still_restarted(server):
+    stop(server, REDIS)
+    server.run(30, step_s=3)
+    server.kill(WEB)
+    fail(server, "shop.test", 502)
+    server.run(30, step_s=2)
+
+    assert {it.service for it in server.actions} == {WEB}
+
+
+@pytest.mark.parametrize(
+    ("broken", "broken_s", "down"),
+    [
+        ("admin.test", 360, "shop.test"),
+        ("wiki.test", 60, "shop.test"),
+        ("wiki.test", 360, "files.test"),
+        ("", 360, "shop.test"),
+    ],
+)
+def test_a_database_that_may_have_been_stopped_for_a_repair_is_not_forgotten(
+    server, broken, broken_s, down
+):
+    server.probe_failure = "status 500"
+    if broken:
+        fail(server, broken, 500)
+    server.run(broken_s, step_s=12)
+    stop(server, DB)
+    fail(server, down, 500)
+    server.run(180, step_s=12)
+
+    assert not is_forgotten(server.windows[0], DB, server.now_ms)
 
 
 def test_a_dead_proxy_is_one_incident(server):
