@@ -15,6 +15,7 @@ from engine.changes.diffs import summary_of
 from engine.changes.host.launch import HostService
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader
+from engine.changes.read.host import scan
 from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.settings import ChangesConfig
@@ -128,6 +129,20 @@ def test_a_release_lists_its_files_and_is_loaded_after_the_restart(released: Mac
     assert (part.version, part.is_loaded, part.has_migration) == ("2", False, False)
     released.start("app/current")
     assert released.part("app/current").is_loaded
+
+
+def test_the_linked_settings_of_a_packaged_application_are_recorded(machine, monkeypatch):
+    monkeypatch.setattr(scan, "_VENDOR_DIRECTORIES", (f"{machine.root}/share/",))
+    monkeypatch.setattr(scan, "is_application_directory", lambda _: False)
+    machine.write("share/shop/config/routes.rb", "old")
+    machine.link("share/shop/config/database.yml", machine.write("etc/database.yml", "port: 1"))
+    machine.unit("WorkingDirectory=ROOT/share/shop", "ExecStart=/usr/bin/sleep 600")
+    machine.read()
+
+    machine.write("share/shop/config/routes.rb", "upgraded")
+    machine.write("etc/database.yml", "port: 22")
+
+    assert [it.content for it in machine.read().values()] == [b"port: 22"]
 
 
 def test_only_a_release_that_adds_a_migration_is_marked(released: Machine) -> None:

@@ -154,6 +154,7 @@ class ConfigurationSearch:
         is_php: bool,
         chosen_by: User | None = None,
         named_by: User | None = None,
+        is_wanted: Callable[[str], bool] = references.has_settings_suffix,
     ) -> None:
         """Add the files in which applications usually keep their settings.
 
@@ -171,9 +172,7 @@ class ConfigurationSearch:
         for pattern in references.APPLICATION_SETTINGS:
             first = pattern.partition("/")[0]
             if "*" in first or first in names:
-                for path in filter(
-                    references.has_settings_suffix, self._paths.glob(f"{directory}/{pattern}")
-                ):
+                for path in filter(is_wanted, self._paths.glob(f"{directory}/{pattern}")):
                     check = php_check(path) if path.endswith(".php") else ()
                     user = controller_of([path], self.observed) if check else None
                     self.add(path, msgspec.structs.replace(use, validate=check, validate_as=user))

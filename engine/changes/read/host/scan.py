@@ -168,6 +168,13 @@ class ServiceScan:
             self.search.add_application(
                 directory, is_php=False, chosen_by=self._origins.release_chooser(directory)
             )
+        if self.server is None and self._directory.startswith(_VENDOR_DIRECTORIES):
+            self.search.add_application(
+                self._directory,
+                is_php=False,
+                chosen_by=self._origins.release_chooser(self._directory),
+                is_wanted=_is_linked_setting,
+            )
         for root in php_roots:
             # Frameworks keep their settings above the public directory.
             is_public = posixpath.basename(root) in ("public", "web", "webroot", "pub")
@@ -666,4 +673,11 @@ def _use_of(part: Part) -> FoundFile:
         chosen_by=NOBODY
         if part.format is ContentFormat.SECRET and not part.restore
         else parse_user(part.chosen_by),
+    )
+
+
+def _is_linked_setting(path: str) -> bool:
+    """Check whether a packaged application links to local settings. Its other files change with the package."""
+    return references.has_settings_suffix(path) and not real_path(path).startswith(
+        _VENDOR_DIRECTORIES
     )
