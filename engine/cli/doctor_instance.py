@@ -258,7 +258,8 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             DoctorStatus.MISSING,
             "no channel is configured: escalated incidents appear only in the console "
             "and the window",
-            'add to the settings: [notify] slack = "#incidents", page = "pagerduty" '
+            'add to the settings: [notify] slack = "#incidents", page = "pagerduty"; '
+            "then run `incident-commander fleet set FILE`, which prints the restart command "
             "(docs/how-to/notifications.md)",
         )
     state = read_states(paths.processes).get("teller")

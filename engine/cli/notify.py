@@ -224,7 +224,14 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
         if args.config
         else "no --config FILE was given, and no running instance has notification settings"
     )
-    raise CommandError(f'{where}: no [notify] section. Example: [notify] slack = "#incidents"')
+    hint = (
+        ""
+        if args.config
+        else ". If you have just added one, run `incident-commander fleet set FILE` and restart the engine"
+    )
+    raise CommandError(
+        f'{where}: no [notify] section. Example: [notify] slack = "#incidents"{hint}'
+    )
 
 
 def _handover_in(file: Path) -> EscalationConfig:
