@@ -12,7 +12,7 @@ APPROVAL_REASONS = {
     BLAMED_BY_ELIMINATION: "the service shows no fault of its own and is only suspected by elimination",
     WAITS_FOR_PEER: "the service's workers are waiting for another server",
     DATA_STORE_VERSION: risk_reason(DATA_STORE_VERSION),
-    FAULT_RETURNED: "the fault has returned soon after its last fix",
+    FAULT_RETURNED: "the service has failed again soon after its last fix",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""
 

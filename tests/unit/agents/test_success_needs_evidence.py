@@ -227,7 +227,7 @@ def test_a_second_crash_is_restarted_pages_once_and_costs_the_trust() -> None:
     run_until(site, IncidentStatus.CERTIFIED, 60)
     page = notification(site, grouper)
     assert page.is_open_page
-    assert any("has returned" in it.words for it in page.facts)
+    assert any("has failed again" in it.words for it in page.facts)
     restart_and_heal(site).run(1)
     later = notification(site, grouper)
     assert (later.stage, later.revision, later.asked) == (page.stage, page.revision, page.asked)
