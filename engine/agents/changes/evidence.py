@@ -15,6 +15,7 @@ from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ChangeKind, ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
+from engine.symptoms.finding_anomalies import rests_on_old_requests, signal_of
 from engine.symptoms.site_outages import services_behind
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
@@ -131,6 +132,10 @@ class EvidenceCollector:
         self._has_worked |= passed_ms >= readings.settled_ms + WORKED_CHECK_MS
         self._has_listened |= window.checks.sockets(service, now_ms).listens
         calls = self._follow_calls(readings, now_ms)
+        probes = tuple(it for link, it in calls.items() if window.is_own_page(link))
+        if len(failing) > 1 and not self._has_worked and self._visitors_fail(readings, now_ms):
+            # A probe that passes meanwhile requests another site or route of the proxy.
+            probes = tuple(it for it in probes if merged(it.after).failed)
         exceptions, repeats = self._new_exceptions(readings, now_ms)
         self._lines_after = max(self._lines_after, self._error_lines(readings.started_ms))
         lines = None if self._lines_before is None else (self._lines_before, self._lines_after)
@@ -170,7 +175,7 @@ class EvidenceCollector:
             has_crashed=has_exited
             and (last_exit(window, service) not in KILLED or around.is_out_of_memory),
             calls=tuple(it for link, it in calls.items() if not window.is_own_page(link)),
-            probes=tuple(it for link, it in calls.items() if window.is_own_page(link)),
+            probes=probes,
             checks=Period(readings.settled_ms, now_ms, len(answers), failed),
             failing_checks_ms=now_ms - erring_ms if erring_ms and len(failing) > 1 else 0,
             is_rolling_out=status is not None and status.coming is not None,
@@ -185,6 +190,20 @@ class EvidenceCollector:
             has_other_cause=around.has_other_cause,
             is_overloaded=around.is_overloaded,
             failed_before=self._failed_before or is_unread,
+        )
+
+    def _visitors_fail(self, readings: ChangeReadings, now_ms: int) -> bool:
+        """Check whether requests to the service or its proxy began to fail with the deployment, and still do."""
+        window, manifest = self._window, self._window.manifest
+        callers = manifest.callers_of(self._service)
+        return any(
+            it.shows_failed_requests
+            and (it.service == self._service or (it.service in callers and not it.is_site_outage))
+            and -SITE_ONSET_MS <= it.onset_ms - readings.started_ms <= START_MS
+            and not rests_on_old_requests(
+                window, signal_of(it, manifest), now_ms - RECENT_MS, now_ms, is_explained=True
+            )
+            for it in window.checks.critical(now_ms)
         )
 
     def _has_failing_pods(self, readings: ChangeReadings, now_ms: int) -> bool:

@@ -38,8 +38,9 @@ from engine.diagnosis.model import Strength
 from engine.incidents.postmortem.action_items import derive_action_items
 from engine.incidents.views.plan_warnings import plan_warning
 from engine.telemetry.probe_failures import REFUSED, status_reason
+from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.cluster_harness import DIAGNOSIS, OPERATOR, RESOLUTION
-from tests.unit.agents.checked_site import DB, DNS, FLEET, LOCK, PROXY, REDIS, WEB, WORKER
+from tests.unit.agents.checked_site import DB, DNS, ERRORS, FLEET, LOCK, PROXY, REDIS, WEB, WORKER
 from tests.unit.agents.deployed_site import (
     PAGE,
     DeployedSite,
@@ -326,6 +327,26 @@ def test_a_server_without_a_known_caller_is_not_healthy_without_requests() -> No
         INCONCLUSIVE,
         Reason.TOO_LITTLE_TRAFFIC,
     )
+
+
+@pytest.mark.parametrize(
+    ("failing_s", "verdict"), [(0, INCONCLUSIVE), (20, INCONCLUSIVE), (120, UNHEALTHY)]
+)
+def test_a_passing_probe_excuses_failed_health_checks_only_while_visitors_are_served(
+    failing_s, verdict
+):
+    site = DeployedSite(per_s=0)
+    site._totals = replace(site._totals, upstream="")  # The shared log names no backend.
+    site.requests_per_s = 20
+    change = site.deploy(kind=ChangeKind.CONFIG)
+    if failing_s:
+        site.find(ERRORS, PROXY)
+    for at_s in range(0, 120, 4):
+        site.failing_per_s, site.failure_status = 3 * (at_s < failing_s), 503
+        for window in site.windows:
+            window.add(HealthObservation(site.now_ms, WEB, HealthCheckResult.UNWELL))
+        site.run(4, step_s=2)
+    assert site.agreed(change).verdict is verdict
 
 
 def test_a_worker_is_judged_by_its_own_exceptions() -> None:
