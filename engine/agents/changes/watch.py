@@ -13,7 +13,7 @@ from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import Judgement, Standing
 from engine.changes.verdicts.deployments import TRAFFIC_WATCH_MS
 from engine.changes.verdicts.ids import Reason
-from engine.changes.verdicts.rules import judge
+from engine.changes.verdicts.rules import WORKED_MS, AgentEvidence, judge
 from engine.core.types import ChangeJudged, ChangeKind, ChangeVerdict
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -68,6 +68,8 @@ class DeploymentWatch:
         self._is_young = now_ms - readings.settled_ms < own.start_ms + YOUNG_MS
         has_other_cause = own.has_other_cause or self._has_other_cause
         found = judge(readings, replace(own, has_other_cause=has_other_cause), now_ms)
+        if self._is_unproven(found, readings, own, given, now_ms):
+            found = Judgement(ChangeVerdict.INCONCLUSIVE, Reason.NO_READINGS)
         if found.reason is Reason.MEMORY_GROWTH:
             self._last = leak_standing(found, around)
         elif found.verdict is ChangeVerdict.UNHEALTHY:
@@ -77,6 +79,23 @@ class DeploymentWatch:
         else:
             self._last = self._if_not_unhealthy(found, given, around, now_ms)
         return self._last
+
+    def _is_unproven(
+        self,
+        found: Judgement,
+        readings: ChangeReadings,
+        own: AgentEvidence,
+        given: ChangeJudged | None,
+        now_ms: int,
+    ) -> bool:
+        """Check whether a new verdict rests only on probes that began long after the deployment, as after a reboot."""
+        unwatched_ms = now_ms - self._window.watched_ms(now_ms) - readings.settled_ms
+        return (
+            found.reason in (Reason.NOT_STARTED, Reason.FAILED_CHECKS)
+            and unwatched_ms > WORKED_MS
+            and not (own.has_crashed or any(it.after for it in readings.routes))
+            and (given is None or given.verdict is not ChangeVerdict.UNHEALTHY)
+        )
 
     def _if_unhealthy(
         self, found: Judgement, given: ChangeJudged | None, age_ms: int, now_ms: int

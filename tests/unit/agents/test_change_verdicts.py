@@ -129,6 +129,17 @@ def test_restarted_agents_repeat_no_report_or_verdict() -> None:
     assert not [it for it in site.submitted if isinstance(it, (ChangeObserved, ChangeJudged))]
 
 
+def test_failed_probes_after_a_reboot_do_not_show_that_a_change_never_started():
+    site = DeployedSite(per_s=0)
+    change = site.deploy(kind=ChangeKind.CONFIG)
+    site.run(150, step_s=5)
+    site.restart_agents()
+    site.probe_failure = status_reason(502)
+    site.run(40, step_s=2)
+    assert site.agreed(change).verdict is INCONCLUSIVE
+    assert not undos(site)
+
+
 def test_too_little_traffic_is_inconclusive_until_there_is_more() -> None:
     site = DeployedSite()
     site.traffic.per_s = 0.05
