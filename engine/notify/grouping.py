@@ -502,12 +502,9 @@ def _facts(
         # The earlier incidents may have ended by themselves or by a manual repair.
         was_fixed = case.again >= RECURRENCE_PAGE_THRESHOLD and case.last.has_returned
         lasts_not = "; the fix does not last" if was_fixed else ""
-        facts.insert(
-            0,
-            NotificationField(
-                FieldLabel.RECURRING, f"this fault has occurred {case.again} times{lasts_not}"
-            ),
-        )
+        what = "a failure without a known cause" if case.last.is_undiagnosed else "this fault"
+        text = f"{what} has occurred {case.again} times{lasts_not}"
+        facts.insert(0, NotificationField(FieldLabel.RECURRING, text))
     is_escalated_here = (
         stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING
     )

@@ -64,3 +64,13 @@ def test_only_a_fix_that_was_applied_does_not_last(ending: str, *, was_fixed: bo
     assert message.stage is NotificationStage.PEOPLE
     assert facts(message)[FieldLabel.RECURRING] == f"this fault has occurred 5 times{ending}"
     assert FieldLabel.OVERDUE not in facts(message)
+
+
+def test_two_unexplained_incidents_are_not_called_the_same_fault():
+    grouper = NotificationGrouper()
+    step(grouper, 60, replace(incident(1, 60), is_undiagnosed=True))
+    step(grouper, 90)
+
+    message = step(grouper, 120, replace(incident(2, 120), is_undiagnosed=True))
+
+    assert facts(message)[FieldLabel.RECURRING].startswith("a failure without a known cause")
