@@ -20,6 +20,14 @@ def services_behind(finding: TrackedFinding, window: SlidingWindow) -> frozenset
     return with_dependencies(backends, window.manifest) | {proxy}
 
 
+def site_may_need(finding: TrackedFinding, service: ServiceName, window: SlidingWindow) -> bool:
+    """Check whether the site of ``finding`` needs ``service``, or is unknown."""
+    site = window.checks.sites.get(finding.site)
+    if site is None or service in services_behind(finding, window):
+        return True
+    return service in with_dependencies({ServiceName(it) for it in site.callees}, window.manifest)
+
+
 def services_of_other_sites(window: SlidingWindow, backend: ServiceName) -> frozenset[ServiceName]:
     """Return the backends that the sites of ``backend`` do not need. A proxy has no such sites."""
     sites = window.checks.sites.values()

@@ -4,12 +4,10 @@ from collections.abc import Collection
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ChangeInitiator, ServiceName
-from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.clean_exits import SHUTDOWN_MS, is_missed
 from engine.symptoms.probe_evidence import CHRONIC_MS, recent_streak
-from engine.symptoms.site_outages import services_behind
+from engine.symptoms.site_outages import services_behind, site_may_need
 from engine.symptoms.suppression import dependents_of
-from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 SITE_FAILS_WITHIN_MS = 60_000
@@ -75,14 +73,6 @@ def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) ->
     )
 
 
-def _may_need(finding: TrackedFinding, service: ServiceName, window: SlidingWindow) -> bool:
-    """Check whether the site of ``finding`` needs ``service``, or is unknown."""
-    site = window.checks.sites.get(finding.site)
-    if site is None or service in services_behind(finding, window):
-        return True
-    return service in with_dependencies({ServiceName(it) for it in site.callees}, window.manifest)
-
-
 def _failed_before(
     window: SlidingWindow, service: ServiceName, needing: Collection[str], from_ms: int, now_ms: int
 ) -> bool:
@@ -94,7 +84,7 @@ def _failed_before(
     critical = window.checks.critical(now_ms)
     earlier = [it for it in critical if it.shows_failed_requests and it.onset_ms < from_ms]
     if earlier and (
-        any(it.onset_ms >= chronic_ms or _may_need(it, service, window) for it in earlier)
+        any(it.onset_ms >= chronic_ms or site_may_need(it, service, window) for it in earlier)
         or not _took_site_down(window, service, now_ms)
     ):
         return True

@@ -16,7 +16,7 @@ from engine.core.types import ChangeKind, ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
 from engine.symptoms.finding_anomalies import rests_on_old_requests, signal_of
-from engine.symptoms.site_outages import services_behind
+from engine.symptoms.site_outages import services_behind, site_may_need
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
@@ -31,7 +31,7 @@ from engine.telemetry.probe_failures import (
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import CounterInterval
 from engine.telemetry.severity import HIGH_SEVERITY, names_exception
-from engine.telemetry.sliding_window import USERS, Link, SlidingWindow
+from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, Link, SlidingWindow
 
 RECENT_MS = 30_000
 CRASH_MEMORY_MS = 60_000
@@ -71,7 +71,7 @@ class EvidenceCollector:
         self._service = ServiceName(readings.service)
         self._calls: dict[Link, RouteReadings] = {}
         self._settled_ms = readings.settled_ms
-        self._has_worked = self._has_listened = False
+        self._has_worked = self._has_listened = self._failed_at_once = False
         self._edited_ms = made_ms if readings.started_ms - made_ms > OLD_EDIT_MS else 0
         self._read_ms: dict[Link, int] = {}
         self._pods_fail_ms = 0
@@ -101,6 +101,8 @@ class EvidenceCollector:
         alive = window.alive_since(
             self._service, started_ms - LAST_SECONDS_MS, max(made_ms, started_ms) - 2_000
         )
+        earlier = window.answers(self._service, started_ms - CHECK_VALID_MS, started_ms - 2_000)
+        self._passed_before = earlier[-1:] == [HealthCheckResult.WELL]
         self._failed_before = has_begun or alive.count(False) >= MIN_FAILURES_BEFORE
 
     def collect(self, readings: ChangeReadings, around: Surroundings, now_ms: int) -> AgentEvidence:
@@ -133,7 +135,8 @@ class EvidenceCollector:
         self._has_listened |= window.checks.sockets(service, now_ms).listens
         calls = self._follow_calls(readings, now_ms)
         probes = tuple(it for link, it in calls.items() if window.is_own_page(link))
-        if len(failing) > 1 and not self._has_worked and self._visitors_fail(readings, now_ms):
+        broke_check = self._passed_before and len(failing) > 1 and not self._has_worked
+        if broke_check and self._visitors_fail(readings, now_ms):
             # A probe that passes meanwhile requests another site or route of the proxy.
             probes = tuple(it for it in probes if merged(it.after).failed)
         exceptions, repeats = self._new_exceptions(readings, now_ms)
@@ -196,9 +199,17 @@ class EvidenceCollector:
         """Check whether requests to the service or its proxy began to fail with the deployment, and still do."""
         window, manifest = self._window, self._window.manifest
         callers = manifest.callers_of(self._service)
-        return any(
+        # A finding needs many failures, so only the log's totals show when they began.
+        self._failed_at_once |= any(
+            it.failed
+            and it.at_ms <= readings.settled_ms + RECENT_MS
+            and it.target in (self._service, *callers)
+            for it in window.checks.requests.since(readings.settled_ms + WORKED_CHECK_MS)
+        )
+        return self._failed_at_once and any(
             it.shows_failed_requests
             and (it.service == self._service or (it.service in callers and not it.is_site_outage))
+            and site_may_need(it, self._service, window)
             and -SITE_ONSET_MS <= it.onset_ms - readings.started_ms <= START_MS
             and not rests_on_old_requests(
                 window, signal_of(it, manifest), now_ms - RECENT_MS, now_ms, is_explained=True

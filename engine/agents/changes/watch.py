@@ -13,7 +13,7 @@ from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import Judgement, Standing
 from engine.changes.verdicts.deployments import TRAFFIC_WATCH_MS
 from engine.changes.verdicts.ids import Reason
-from engine.changes.verdicts.rules import WORKED_MS, AgentEvidence, judge
+from engine.changes.verdicts.rules import AgentEvidence, judge
 from engine.core.types import ChangeJudged, ChangeKind, ChangeVerdict
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -88,11 +88,11 @@ class DeploymentWatch:
         given: ChangeJudged | None,
         now_ms: int,
     ) -> bool:
-        """Check whether a new verdict rests only on probes that began long after the deployment, as after a reboot."""
+        """Check whether a new verdict concerns a start that this agent missed, as after a reboot."""
         unwatched_ms = now_ms - self._window.watched_ms(now_ms) - readings.settled_ms
         return (
             found.reason in (Reason.NOT_STARTED, Reason.FAILED_CHECKS)
-            and unwatched_ms > WORKED_MS
+            and unwatched_ms > own.start_ms
             and not (own.has_crashed or any(it.after for it in readings.routes))
             and (given is None or given.verdict is not ChangeVerdict.UNHEALTHY)
         )

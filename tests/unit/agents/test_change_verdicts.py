@@ -341,22 +341,34 @@ def test_a_server_without_a_known_caller_is_not_healthy_without_requests() -> No
 
 
 @pytest.mark.parametrize(
-    ("failing_s", "verdict"), [(0, INCONCLUSIVE), (20, INCONCLUSIVE), (120, UNHEALTHY)]
+    ("before", "failing_s", "verdict"),
+    [
+        (HealthCheckResult.WELL, range(120), UNHEALTHY),
+        (HealthCheckResult.WELL, range(0), INCONCLUSIVE),
+        (HealthCheckResult.WELL, range(20), INCONCLUSIVE),
+        (HealthCheckResult.WELL, range(60, 120), INCONCLUSIVE),
+        (HealthCheckResult.UNWELL, range(120), INCONCLUSIVE),
+    ],
 )
-def test_a_passing_probe_excuses_failed_health_checks_only_while_visitors_are_served(
-    failing_s, verdict
+def test_a_passing_probe_is_ignored_only_if_checks_and_visits_broke_with_the_change(
+    before, failing_s, verdict
 ):
     site = DeployedSite(per_s=0)
     site._totals = replace(site._totals, upstream="")  # The shared log names no backend.
-    site.requests_per_s = 20
-    change = site.deploy(kind=ChangeKind.CONFIG)
-    if failing_s:
-        site.find(ERRORS, PROXY)
-    for at_s in range(0, 120, 4):
-        site.failing_per_s, site.failure_status = 3 * (at_s < failing_s), 503
+    site.requests_per_s, site.failure_status = 20, 503
+
+    def check(result):
         for window in site.windows:
-            window.add(HealthObservation(site.now_ms, WEB, HealthCheckResult.UNWELL))
+            window.add(HealthObservation(site.now_ms, WEB, result))
         site.run(4, step_s=2)
+
+    check(before)
+    change = site.deploy(kind=ChangeKind.CONFIG)
+    for at_s in range(0, 120, 4):
+        if at_s in failing_s[:1]:
+            site.find(ERRORS, PROXY)
+        site.failing_per_s = 3 * (at_s in failing_s)
+        check(HealthCheckResult.UNWELL)
     assert site.agreed(change).verdict is verdict
 
 

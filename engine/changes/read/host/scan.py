@@ -173,7 +173,9 @@ class ServiceScan:
                 self._directory,
                 is_php=False,
                 chosen_by=self._origins.release_chooser(self._directory),
-                is_wanted=_is_linked_setting,
+                is_wanted=lambda it: (
+                    _is_linked_setting(it) and real_path(it) not in self.search.files
+                ),
             )
         for root in php_roots:
             # Frameworks keep their settings above the public directory.
