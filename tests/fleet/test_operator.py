@@ -119,7 +119,7 @@ class Console:
             row = self.state.incident
             return row is not None and row.key.endswith(f"#{number}") and row.status == status
 
-        await until(is_there, within_s)
+        await until(is_there, within_s, lambda: [(it.kind, it.text) for it in self.state.timeline])
         return self.row
 
     def drilled(self) -> str:
