@@ -208,7 +208,8 @@ def _members(node: ast.ClassDef) -> dict[str, str]:
                 found[it.name] = _taken(it, after="staticmethod" not in decorators)
         elif isinstance(it, ast.Assign | ast.AnnAssign):
             target = it.targets[0] if isinstance(it, ast.Assign) else it.target
-            found[ast.unparse(target)] = ""
+            names = target.elts if isinstance(target, ast.Tuple) else [target]
+            found |= dict.fromkeys(map(ast.unparse, names), "")
     return found
 
 
