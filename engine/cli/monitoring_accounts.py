@@ -25,7 +25,7 @@ from engine.checks.datastores.read.accounts import (
     write_manual_script,
 )
 from engine.checks.datastores.read.credentials import account_file, load_account, save_account
-from engine.checks.datastores.read.processes import find_server, proc_text
+from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.cli.prompts import TerminalPrompter
 from engine.config.discovery.settings_diff import configured_names
@@ -38,6 +38,7 @@ from engine.consensus.cluster.policy import Rules
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, Policy, ServiceName, StopQuery
+from engine.host.processes import proc_text
 from engine.remediation.orchestrators.discovered import DiscoveredService
 
 __all__ = ["offer_accounts", "offer_monitoring_accounts"]

@@ -5,9 +5,9 @@ import shutil
 import stat
 from pathlib import Path
 
-from engine.changes.access.as_user import run_as
-from engine.changes.access.users import User, controller_of
 from engine.checks.host.read import proc
+from engine.host.as_user import run_as
+from engine.host.users import User, controller_of
 
 _OPTIONS = (
     "core.fsmonitor=false",

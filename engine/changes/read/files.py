@@ -12,9 +12,11 @@ from pathlib import Path
 
 import msgspec
 
-from engine.changes.access.as_user import is_other, may_change, may_read
 from engine.changes.access.attributes import read_attributes
-from engine.changes.access.users import (
+from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
+from engine.core.types import ChangeKind
+from engine.host.as_user import is_other, may_change, may_read
+from engine.host.users import (
     User,
     controller_of,
     format_users,
@@ -22,8 +24,6 @@ from engine.changes.access.users import (
     user_with_id,
     writer_of,
 )
-from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
-from engine.core.types import ChangeKind
 
 MAX_CACHED_BYTES = 32 << 20
 """The cache drops its oldest files above this size. Each file counts as at least 1 KiB."""

@@ -17,7 +17,6 @@ from engine.checks.collector import (
     CollectorResult,
     ServiceTarget,
 )
-from engine.checks.datastores.read.processes import network_of
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus
 from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
@@ -35,6 +34,7 @@ from engine.checks.sites.outages import separated
 from engine.checks.sites.read.probes import TIMEOUT_S, probe_page, probe_port
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import PageTarget, PortTarget, page_targets, port_targets
+from engine.host.processes import network_of
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 

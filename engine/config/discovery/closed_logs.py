@@ -8,8 +8,8 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from engine.changes.access.users import controller_of
 from engine.checks.host.read import proc
+from engine.host.users import controller_of
 from engine.remediation.orchestrators.accounts import uid_of_process
 from engine.remediation.orchestrators.discovered import DiscoveredService
 

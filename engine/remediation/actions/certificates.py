@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.access.users import parse_user
 from engine.changes.read.files import FileReader
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.fix_readings import CertificateSource
@@ -23,6 +22,7 @@ from engine.checks.synthetic.read.certificate_files import (
 from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.core.clock import Clock
 from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
+from engine.host.users import parse_user
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.reloading import Reload

@@ -6,11 +6,11 @@ import signal
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.changes.access.users import process_user
 from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.checks.datastores.read.processes import proc_text, process_tree
 from engine.checks.host.read import proc
+from engine.host.processes import proc_text, process_tree
+from engine.host.users import process_user
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.systemd.binding import Systemd

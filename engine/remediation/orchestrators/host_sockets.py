@@ -7,10 +7,10 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
-from engine.checks.datastores.read.processes import proc_text, socket_inodes
 from engine.checks.datastores.read.socket_tables import unix_peers
 from engine.core.procfs.read import read_all_process_stats, read_tcp_sockets
 from engine.core.procfs.tcp import TcpSocket, TcpState
+from engine.host.processes import proc_text, socket_inodes
 from engine.remediation.orchestrators.discovered import SocketUse, kind_of
 
 STORE_PORTS = frozenset(

@@ -17,11 +17,11 @@ from msgspec.structs import replace
 
 from engine.changes.access.attributes import CAPABILITIES
 from engine.changes.access.git import Git
-from engine.changes.access.users import NOBODY, User, controller_of, parse_user
 from engine.changes.read.host.private_files import FileAccess, parse_private_files
 from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.tracked_secrets import has_secret
 from engine.checks.host.read import proc
+from engine.host.users import NOBODY, User, controller_of, parse_user
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore import heads

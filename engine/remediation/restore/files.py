@@ -11,12 +11,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.access.as_user import is_other, may_change
 from engine.changes.access.attributes import CAPABILITIES, SELINUX_LABEL
-from engine.changes.access.users import controller_of, parse_user, parse_users
 from engine.changes.observer import Part
 from engine.changes.read.files import user_name
 from engine.changes.supervisor_files import replace_section
+from engine.host.as_user import is_other, may_change
+from engine.host.users import controller_of, parse_user, parse_users
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error, read_start

@@ -5,10 +5,10 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.as_user import call_as
 from engine.changes.access.git import Git
 from engine.changes.host.references import is_within
 from engine.checks.host.read import proc
+from engine.host.as_user import call_as
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.steps import HeadStep
 

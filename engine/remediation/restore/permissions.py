@@ -6,7 +6,6 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from engine.changes.access.users import controller_of
 from engine.changes.machine.permissions import (
     PathAccess,
     PermissionChange,
@@ -16,6 +15,7 @@ from engine.changes.machine.permissions import (
 )
 from engine.changes.read.machine.permissions import access_of
 from engine.core.types import RevertChange
+from engine.host.users import controller_of
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.entries import pinned
 

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.changes.access.users import User
+from engine.host.users import User
 
 
 class EntryKind(StrEnum):

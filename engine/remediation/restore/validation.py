@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 
 import structlog
 
-from engine.changes.access.as_user import run_as
-from engine.changes.access.users import NOBODY, User, controller_of, parse_user, user_with_name
 from engine.changes.observer import Part
 from engine.changes.read.files import user_name
+from engine.host.as_user import run_as
+from engine.host.users import NOBODY, User, controller_of, parse_user, user_with_name
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
 

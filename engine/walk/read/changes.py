@@ -10,14 +10,14 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from engine.checks.datastores.read.processes import (
+from engine.checks.host.read import proc
+from engine.host.processes import (
     MAX_DESCRIPTORS,
     path_in_root,
     proc_text,
     process_tree,
     status_numbers,
 )
-from engine.checks.host.read import proc
 from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago

@@ -11,7 +11,7 @@ from engine.changes.read.machine.firewall import (
     program_output,
     would_load_nftables,
 )
-from engine.checks.datastores.read.processes import local_addresses, network_of
+from engine.host.processes import local_addresses, network_of
 from engine.walk.firewall import (
     Address,
     BlockingRule,

@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.changes.access.as_user import may_read, run_as
-from engine.changes.access.users import controller_of
 from engine.checks.traffic.read.processes import process_tree, written_files
+from engine.host.as_user import may_read, run_as
+from engine.host.users import controller_of
 from engine.walk.errors import decisive_error
 from engine.walk.log_times import dated
 from engine.walk.model import LogLine, WalkedService

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.as_user import holds_for, is_other
-from engine.changes.access.users import User
 from engine.changes.read.files import user_name
-from engine.checks.datastores.read.processes import path_in_root
+from engine.host.as_user import holds_for, is_other
+from engine.host.processes import path_in_root
+from engine.host.users import User
 from engine.walk.model import PathProblem, PathTest
 
 MAX_DEPTH, MIN_FREE_BYTES = 24, 64 << 10

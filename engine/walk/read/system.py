@@ -15,18 +15,8 @@ from functools import cached_property
 from ipaddress import ip_address
 from itertools import islice
 
-from engine.changes.access.as_user import call_as, run_as
-from engine.changes.access.users import User, process_user, user_with_name
 from engine.changes.host.servers import check_arguments, server_of
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.processes import (
-    local_addresses,
-    network_of,
-    path_in_root,
-    proc_text,
-    process_tree,
-)
-from engine.checks.datastores.read.sockets import socket_in_network
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.host.read import proc
@@ -38,6 +28,10 @@ from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
 from engine.core.procfs.read import read_process_stat
+from engine.host.as_user import call_as, run_as
+from engine.host.processes import local_addresses, network_of, path_in_root, proc_text, process_tree
+from engine.host.sockets import socket_in_network
+from engine.host.users import User, process_user, user_with_name
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address

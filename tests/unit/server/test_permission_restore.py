@@ -11,7 +11,6 @@ from itertools import count
 
 import pytest
 
-from engine.changes.access.users import NOBODY
 from engine.changes.machine.permissions import access_digest
 from engine.changes.machine.subjects import HOST
 from engine.changes.read.machine import permissions
@@ -25,6 +24,7 @@ from engine.consensus.cluster.action_catalogue import undo_of
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeInitiator, OutcomeKind, RevertChange, ServiceName
+from engine.host.users import NOBODY
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
@@ -182,7 +182,7 @@ async def test_a_path_that_is_not_as_planned_is_left_alone(machine, event):
 async def test_a_file_that_a_user_may_have_moved_to_the_path_is_not_opened_up(
     machine, monkeypatch, text, outcome, mode
 ):
-    monkeypatch.setattr("engine.changes.access.users.writer_of", lambda *_: NOBODY)
+    monkeypatch.setattr("engine.host.users.writer_of", lambda *_: NOBODY)
     (other := machine.log.with_name("other")).touch(0o600)
     other.write_text(text)
     other.rename(machine.log)

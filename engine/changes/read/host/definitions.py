@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 
 from engine.changes import supervisor_files
-from engine.changes.access.users import NOBODY, User, controller_of, user_with_id, user_with_name
 from engine.changes.host import unit_files
 from engine.changes.host.launch import HostService, Launch
 from engine.changes.host.references import absolute
@@ -17,6 +16,7 @@ from engine.changes.read.files import real_path
 from engine.changes.read.host.processes import parent_of, read_process
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
+from engine.host.users import NOBODY, User, controller_of, user_with_id, user_with_name
 
 MAX_FILES = 200
 """Maximum number of drop-ins of a unit, and of files that one supervisord includes."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from engine.changes.access.users import User
 from engine.changes.host.launch import HostService
 from engine.changes.host.unit_files import SYSTEM_DIRECTORIES
 from engine.changes.observer import Observer, Part, PartsReading
@@ -14,6 +13,7 @@ from engine.changes.read.host.sqlite_schemas import SqliteSchemas
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import ProgramCopies
 from engine.checks.collector import CheckContext, ServiceTarget
+from engine.host.users import User
 
 RESCAN_MS = 300_000
 """A service is scanned at least this often, because it may have opened further files."""

@@ -18,9 +18,10 @@ from engine.changes.observer import Observer, Part, PartsReading
 from engine.changes.read.host import dpkg
 from engine.changes.read.host.processes import has_loaded, started_ms
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.read.processes import MAX_WRAPPERS, process_tree
+from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.processes import process_tree
 
 MAX_PROCESSES = 4
 """Workers load the same libraries, so only the first processes of a service are read."""

@@ -12,14 +12,14 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from engine.changes.access.as_user import is_other
-from engine.changes.access.users import User, controller_of
 from engine.changes.host.launch import Launch, expand_words, parse_variables
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory
 from engine.changes.read.files import real_path
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import open_program
+from engine.host.as_user import is_other
+from engine.host.users import User, controller_of
 
 MAX_PATHS = 256
 """Maximum number of paths that are taken from one command, file or script."""

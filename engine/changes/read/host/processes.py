@@ -7,12 +7,13 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.changes.access.users import User, process_user
 from engine.changes.host.launch import MAX_WORDS
 from engine.changes.host.servers import Loading, is_general_program, server_of
-from engine.checks.datastores.read.processes import MAX_WRAPPERS, process_tree
+from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
 from engine.core.procfs.read import read_process_stat, ticks_per_second
+from engine.host.processes import process_tree
+from engine.host.users import User, process_user
 
 CLOCK_STEP_MS = 20
 """The kernel records start times and file times in steps of up to 10 ms each."""

@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.access.users import User, controller_of
 from engine.changes.host.references import absolute, is_certificate, may_be_included
 from engine.changes.host.servers import server_of
 from engine.changes.read.files import FileContent
@@ -25,6 +24,7 @@ from engine.changes.read.host.configuration import (
 )
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.core.codec import Malformed
+from engine.host.users import User, controller_of
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig, RouteKind

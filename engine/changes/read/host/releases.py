@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.users import User, writer_of
 from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import is_application_directory, is_release_link
 from engine.changes.observer import Part
@@ -18,6 +17,7 @@ from engine.changes.read.host.trees import compare_releases
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.users import User, writer_of
 
 MAX_RELEASES = 8
 """Maximum number of release links, and of checkouts, of one service."""

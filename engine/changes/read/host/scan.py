@@ -10,15 +10,6 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from engine.changes.access.as_user import holds_for, is_other
-from engine.changes.access.users import (
-    NOBODY,
-    User,
-    controller_of,
-    format_users,
-    parse_user,
-    user_with_name,
-)
 from engine.changes.certificates import describe_certificates
 from engine.changes.host import references
 from engine.changes.host.launch import (
@@ -58,9 +49,18 @@ from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION
-from engine.checks.datastores.read.processes import process_tree, status_numbers
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.as_user import holds_for, is_other
+from engine.host.processes import process_tree, status_numbers
+from engine.host.users import (
+    NOBODY,
+    User,
+    controller_of,
+    format_users,
+    parse_user,
+    user_with_name,
+)
 
 PartKey = tuple[str, ChangeKind, str]
 PROCESS_VARIABLES = "process environment"

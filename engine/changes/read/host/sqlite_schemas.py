@@ -6,8 +6,6 @@ from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
 
-from engine.changes.access.as_user import may_read
-from engine.changes.access.users import User
 from engine.changes.host import sqlite_format
 from engine.changes.host.releases import is_system_path
 from engine.changes.observer import Part
@@ -15,8 +13,10 @@ from engine.changes.read.files import signature_of
 from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.scan import PartKey, ServiceScan
 from engine.changes.store.program_copies import open_program
-from engine.checks.datastores.read.processes import process_tree
 from engine.core.types import ChangeKind
+from engine.host.as_user import may_read
+from engine.host.processes import process_tree
+from engine.host.users import User
 
 MAX_DATABASES = 8
 MAX_CANDIDATES = 128

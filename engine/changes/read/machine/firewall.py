@@ -5,8 +5,8 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.as_user import SYSTEM_PATH, run_as
 from engine.changes.machine.listings import iptables_chains, iptables_lines, nftables_lines
+from engine.host.as_user import SYSTEM_PATH, run_as
 
 TOOL_TIMEOUT_S = 2.0
 

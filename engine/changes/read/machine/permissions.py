@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from engine.changes.access.users import User
 from engine.changes.history import PartKey
 from engine.changes.machine import subjects
 from engine.changes.machine.permissions import ENTER, READ, PathAccess, PathUse
@@ -17,6 +16,7 @@ from engine.changes.read.files import user_name
 from engine.changes.read.machine.used_paths import Need, service_users, used_paths
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind
+from engine.host.users import User
 
 SEARCH_INTERVAL_MS = 300_000
 STARTED_MS = 10_000

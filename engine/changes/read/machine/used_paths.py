@@ -7,12 +7,12 @@ from itertools import islice
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from engine.changes.access.users import User, process_user
 from engine.changes.machine.permissions import ENTER, READ, WRITE
 from engine.changes.read.files import real_path
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import mount_of
 from engine.checks.host.read import proc
+from engine.host.users import User, process_user
 
 MAX_PROCESSES = 6
 MAX_DESCRIPTORS = 256

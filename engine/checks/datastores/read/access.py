@@ -19,7 +19,6 @@ from engine.checks.datastores.read.credentials import (
 )
 from engine.checks.datastores.read.postgres_image import image_superuser
 from engine.checks.datastores.read.processes import ServerProcess
-from engine.checks.datastores.read.sockets import Endpoint, open_socket
 from engine.checks.datastores.settings import (
     DEFAULT_PORTS,
     DatastoreConfig,
@@ -28,6 +27,8 @@ from engine.checks.datastores.settings import (
 )
 from engine.checks.datastores.store import Store
 from engine.core.installation import COMMAND
+from engine.host.processes import network_of, socket_inodes
+from engine.host.sockets import Endpoint, open_socket
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""
@@ -299,9 +300,9 @@ def _listening_endpoints(server: ServerProcess) -> list[Endpoint]:
         listeners, paths = [it for it in listeners if it[1] not in _RABBITMQ_OTHER_PORTS], []
     # The cluster bus of Redis and the X protocol of MySQL are on higher ports than the main one.
     listeners.sort(key=lambda it: (it[1] != DEFAULT_PORTS[server.type], it[1]))
-    if not processes.socket_inodes(server.pid) and len({port for _, port in listeners}) > 1:
+    if not socket_inodes(server.pid) and len({port for _, port in listeners}) > 1:
         # The listeners were selected by user, so another port may belong to another server.
-        is_host = processes.network_of(server.pid) == processes.network_of("self")
+        is_host = network_of(server.pid) == network_of("self")
         listeners = [it for it in listeners if not is_host or it[1] == DEFAULT_PORTS[server.type]]
     endpoints = [Endpoint(path=it) for it in paths if "mysqlx" not in Path(it).name][:1]
     endpoints += [

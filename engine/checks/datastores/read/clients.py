@@ -7,11 +7,17 @@ from functools import cached_property
 import msgspec
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read import processes
 from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.read.socket_tables import plain_address, tcp_connections, unix_peers
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
+from engine.host.processes import (
+    local_addresses,
+    network_of,
+    process_tree,
+    socket_inodes,
+    status_numbers,
+)
 
 
 class ClientDirectory:
@@ -49,20 +55,20 @@ class ClientDirectory:
     def _shared_networks(self) -> dict[int, int]:
         """One process from each network namespace whose IP address does not identify a single service."""
         pids = [self._server.pid] if self._server else []
-        return {processes.network_of(it): it for it in pids} | {processes.network_of("self"): 0}
+        return {network_of(it): it for it in pids} | {network_of("self"): 0}
 
     @cached_property
     def _own_addresses(self) -> set[str]:
         pids = self._shared_networks.values()
-        return {address for pid in pids for address in processes.local_addresses(pid or "self")}
+        return {address for pid in pids for address in local_addresses(pid or "self")}
 
     @cached_property
     def _by_address(self) -> dict[str, str]:
         found: dict[str, str] = {}
         for service in self._services:
             for pid in service.pids:
-                if processes.network_of(pid) not in self._shared_networks:
-                    for address in processes.local_addresses(pid):
+                if network_of(pid) not in self._shared_networks:
+                    for address in local_addresses(pid):
                         is_shared = found.get(address, service.name) != service.name
                         found[address] = "" if is_shared else service.name
         return found
@@ -74,8 +80,8 @@ class ClientDirectory:
             inode: service.name
             for service in self._services
             for main in service.pids
-            for pid in processes.process_tree(main, skip=mains)
-            for inode in processes.socket_inodes(pid)
+            for pid in process_tree(main, skip=mains)
+            for inode in socket_inodes(pid)
         }
 
     @cached_property
@@ -98,11 +104,11 @@ class ClientDirectory:
         except OSError:
             return {}
         found: dict[int, str] = {}
-        backends = list(processes.process_tree(self._server.pid, 1))
+        backends = list(process_tree(self._server.pid, 1))
         # Backends inherit sockets such as the one to the journal.
-        inherited = processes.socket_inodes(self._server.pid)
+        inherited = socket_inodes(self._server.pid)
         for pid in backends[1:]:
-            for inode in processes.socket_inodes(pid) - inherited:
+            for inode in socket_inodes(pid) - inherited:
                 if name := self._by_inode.get(peers.get(inode, 0)):
-                    found[(processes.status_numbers(pid, "NSpid") or [pid])[-1]] = name
+                    found[(status_numbers(pid, "NSpid") or [pid])[-1]] = name
         return found

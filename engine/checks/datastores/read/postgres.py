@@ -36,7 +36,6 @@ from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.pgbouncer import PoolerReading, Poolers
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.read.postgres_standby import RECEIVER, read_standby
-from engine.checks.datastores.read.processes import proc_text
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
 from engine.checks.datastores.replication import (
@@ -53,6 +52,7 @@ from engine.checks.datastores.standby import PRIMARY_LOST, StandbyHistory
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.wording import listed
+from engine.host.processes import proc_text
 
 MAX_WAITERS = 200
 """Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""

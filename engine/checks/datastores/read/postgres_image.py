@@ -7,7 +7,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.checks.datastores.read.processes import ServerProcess, path_in_root, proc_text
+from engine.checks.datastores.read.processes import ServerProcess
+from engine.host.processes import path_in_root, proc_text
 
 DOCKER_TIMEOUT_S = 3.0
 MAX_NAME_CHARS = 63

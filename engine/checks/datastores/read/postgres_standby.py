@@ -8,8 +8,8 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from engine.checks.datastores.read.access import StoreAccess
-from engine.checks.datastores.read.processes import network_of
 from engine.checks.datastores.standby import Standby
+from engine.host.processes import network_of
 
 SILENT_MS = 5_000
 """A stream from a dead host stays open for a minute, so a stream that is this silent is tested."""

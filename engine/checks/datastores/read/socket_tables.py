@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from engine.checks.datastores.read.sockets import socket_in_network
+from engine.host.sockets import socket_in_network
 
 MAX_SOCKETS = 20_000
 """Maximum number of sockets read from one table."""

@@ -16,7 +16,6 @@ from itertools import islice
 from pathlib import Path
 
 from engine.checks.collector import CheckUnavailableError
-from engine.checks.datastores.read.processes import path_in_root, proc_text, status_numbers
 from engine.checks.evidence.stacks import (
     SLOW_LOG_WINDOW_S,
     ThreadStack,
@@ -25,6 +24,7 @@ from engine.checks.evidence.stacks import (
     parse_thread_print,
 )
 from engine.checks.host.read import proc
+from engine.host.processes import path_in_root, proc_text, status_numbers
 
 MAX_OUTPUT_BYTES = 4 << 20
 MAX_FILE_BYTES = 128 << 10

@@ -8,21 +8,21 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.processes import (
-    MAX_DESCRIPTORS,
-    MAX_TCP_ROWS,
-    local_addresses,
-    network_of,
-    proc_text,
-    process_tree,
-    socket_inodes,
-)
+from engine.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.checks.datastores.read.socket_tables import unix_peers
 from engine.checks.evidence.model import Peer, ProcessState, SocketGroup
 from engine.checks.host.read import proc
 from engine.core.procfs.read import read_process_stat, read_tcp_sockets
 from engine.core.procfs.stat import ProcessStat
 from engine.core.procfs.tcp import TcpSocket, TcpState
+from engine.host.processes import (
+    MAX_DESCRIPTORS,
+    local_addresses,
+    network_of,
+    proc_text,
+    process_tree,
+    socket_inodes,
+)
 
 MAX_PROCESSES = 64
 MAX_THREADS = 128

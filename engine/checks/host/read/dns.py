@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.datastores.read.processes import path_in_root
 from engine.checks.host import dns
 from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts, dns_query, has_answer
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.read import proc
 from engine.checks.model import CollectorStatus
+from engine.host.processes import path_in_root
 
 MAX_SERVICES = 64
 QUERY_TIMEOUT_S = 2.5

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.processes import network_of, process_tree
 from engine.checks.mapping.read.containers import ContainerAddresses, read_container_addresses
 from engine.checks.mapping.read.settings import (
     NameCache,
@@ -17,6 +16,7 @@ from engine.checks.mapping.read.settings import (
     read_own_sockets,
 )
 from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, socket_ids
+from engine.host.processes import network_of, process_tree
 from engine.topology.model import Instance, Service
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.read import config_of_processes

@@ -9,9 +9,9 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from engine.checks.datastores.read.processes import proc_text, status_numbers
 from engine.core.codec import Malformed
 from engine.core.net.host_names import is_address
+from engine.host.processes import proc_text, status_numbers
 from engine.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import Address

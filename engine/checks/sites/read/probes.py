@@ -7,7 +7,6 @@ from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from engine.checks.datastores.read.sockets import Endpoint, open_socket
 from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page, is_unfinished, page_text
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
@@ -18,6 +17,7 @@ from engine.checks.synthetic.read.http import (
     ended_at,
     failure_reason,
 )
+from engine.host.sockets import Endpoint, open_socket
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
 

@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.checks.datastores.read.processes import path_in_root
 from engine.checks.fix_readings import CertificateFix, CertificateSource
 from engine.checks.host.read import proc
 from engine.checks.synthetic.certificates import Certificate, can_replace
 from engine.checks.synthetic.read.tls import parse_certificates
+from engine.host.processes import path_in_root
 
 CERTBOT_DIRECTORY = Path("/etc/letsencrypt")
 MAX_FILES = 64

@@ -7,14 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.processes import (
-    MAX_TCP_ROWS,
-    find_server,
-    network_of,
-    process_tree,
-    socket_inodes,
-)
-from engine.checks.datastores.read.sockets import Endpoint, open_socket
+from engine.checks.datastores.read.processes import MAX_TCP_ROWS, find_server
 from engine.checks.datastores.settings import StoreType
 from engine.checks.synthetic.certificates import (
     Certificate,
@@ -27,6 +20,8 @@ from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
+from engine.host.processes import network_of, process_tree, socket_inodes
+from engine.host.sockets import Endpoint, open_socket
 
 TIMEOUT_S = 3.0
 MAX_CHAIN = 16

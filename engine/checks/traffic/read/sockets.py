@@ -8,12 +8,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.datastores.read.processes import network_of, socket_inodes
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.checks.traffic.sockets import BROKER_PORTS, TcpSocket, awaited_peer
 from engine.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.host.processes import network_of, socket_inodes
 from engine.topology.peers import Peers
 
 INTERVAL_S = 2.0

@@ -5,8 +5,8 @@ import struct
 from collections.abc import Iterator
 
 from engine.checks.datastores.read.socket_tables import plain_address
-from engine.checks.datastores.read.sockets import socket_in_network
 from engine.checks.traffic.sockets import TcpSocket
+from engine.host.sockets import socket_in_network
 
 MAX_PARTS = 256
 """Limit on the parts of the kernel's response, which is about 20,000 sockets."""

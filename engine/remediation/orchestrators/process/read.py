@@ -6,10 +6,10 @@ import time
 from collections.abc import Mapping, Sequence
 
 from engine.changes.read.host.processes import read_process, started_ms
-from engine.checks.datastores.read.processes import socket_inodes
 from engine.checks.host.read import proc
 from engine.core.procfs.read import read_process_stat
 from engine.core.procfs.stat import ProcessStat
+from engine.host.processes import socket_inodes
 from engine.remediation.orchestrators.accounts import user_name
 from engine.remediation.orchestrators.host_sockets import HostSockets
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError

@@ -6,13 +6,13 @@ from contextlib import suppress
 
 import pytest
 
-from engine.checks.datastores.read import sockets
 from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
 from engine.checks.datastores.read.mysql_connection import MysqlConnection
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.read.redis_connection import RedisConnection
-from engine.checks.datastores.read.sockets import Endpoint, open_socket
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.host import sockets
+from engine.host.sockets import Endpoint, open_socket
 
 LIMIT = 1 << 20
 

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from engine.changes.access.users import ACL_ATTRIBUTE
 from engine.checks.collector import ServiceFiles, ServiceTarget
+from engine.host.users import ACL_ATTRIBUTE
 from engine.remediation.actions.reloading import Reload
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.supervisord.binding import Supervisord

@@ -9,12 +9,12 @@ from contextlib import closing, suppress
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.access.users import User
 from engine.changes.read.files import FileReader, user_name
 from engine.changes.read.host.releases import checkout_part
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.undo_risks import undo_risks
+from engine.host.users import User
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore

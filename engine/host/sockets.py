@@ -1,4 +1,4 @@
-"""Opens sockets to a data store, also in its network namespace or as its operating-system user."""
+"""Opens sockets to a service, also in its network namespace or as its operating-system user."""
 
 import errno
 import os
@@ -7,16 +7,11 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 
-from engine.checks.datastores.read.processes import (
-    ServerProcess,
-    is_on_attached_network,
-    local_addresses,
-    network_of,
-)
+from engine.host.processes import is_on_attached_network, local_addresses, network_of
 
 MAX_RESPONSE_BYTES = 32 << 20
 """Maximum size of one response. A list of 50,000 Redis clients fits."""
@@ -30,8 +25,18 @@ sys.exit(socket.socket(fileno=descriptor).connect_ex(os.path.basename(sys.argv[4
 """
 
 
+class Owner(Protocol):
+    """The operating-system user of a server."""
+
+    @property
+    def uid(self) -> int: ...
+
+    @property
+    def gid(self) -> int: ...
+
+
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
-    """The address of a store: a Unix socket, or a host and a port."""
+    """The address of a service: a Unix socket, or a host and a port."""
 
     path: str = ""
     host: str = ""
@@ -95,7 +100,7 @@ def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> so
 
 
 def open_socket(
-    endpoint: Endpoint, timeout_s: float, as_owner_of: ServerProcess | None = None
+    endpoint: Endpoint, timeout_s: float, as_owner_of: Owner | None = None
 ) -> socket.socket:
     """Connect to ``endpoint``.
 
@@ -109,9 +114,7 @@ def open_socket(
     return bounded
 
 
-def _connected(
-    endpoint: Endpoint, timeout_s: float, as_owner_of: ServerProcess | None
-) -> socket.socket:
+def _connected(endpoint: Endpoint, timeout_s: float, as_owner_of: Owner | None) -> socket.socket:
     if not endpoint.path and not endpoint.network_pid:
         return socket.create_connection((endpoint.host, endpoint.port), timeout_s)
     if endpoint.path:
@@ -150,7 +153,7 @@ def _connect(opened: socket.socket, endpoint: Endpoint) -> None:
         os.close(descriptor)
 
 
-def _connect_as(opened: socket.socket, path: str, server: ServerProcess, timeout_s: float) -> None:
+def _connect_as(opened: socket.socket, path: str, server: Owner, timeout_s: float) -> None:
     """Connect the socket in a child process, because changing the user would affect all threads."""
     numbers = map(str, (opened.fileno(), server.uid, server.gid))
     try:

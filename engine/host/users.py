@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.checks.datastores.read.processes import status_numbers
+from engine.host.processes import status_numbers
 
 ACL_ATTRIBUTE = "system.posix_acl_access"
 MAX_LINK_DEPTH = 8

@@ -18,8 +18,8 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from engine.changes.access.users import User
 from engine.core.process.priority import normal_priority_hook
+from engine.host.users import User
 
 CALL_TIMEOUT_S = 30.0
 """The other user can stop the child process, so no wait for it is unlimited."""

@@ -1,0 +1,1 @@
+"""Access to the monitored machine. Observers send and run nothing except through ``local.py``."""
