@@ -1,0 +1,125 @@
+"""The one interface through which observers send anything to this machine's services, or run a program.
+
+Each method that a target can notice requires a test from ``effects.py``. The import contract
+``active`` keeps observers from the modules below this one.
+"""
+
+import errno
+import socket
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from engine.host.as_user import run_as
+from engine.host.effects import (
+    ActiveTest,
+    ConnectionTest,
+    LoginTest,
+    ProgramTest,
+    RequestTest,
+    is_declared,
+)
+from engine.host.handshakes import handshake, handshake_all
+from engine.host.sockets import Endpoint, Owner, open_socket
+from engine.host.users import User
+
+__all__ = ["HOST", "Endpoint", "LocalHost", "ProgramOutput"]
+
+
+class ProgramOutput(NamedTuple):
+    """The result of a program that has ended."""
+
+    returncode: int
+    stdout: bytes
+    stderr: bytes
+
+
+class LocalHost:
+    """Runs active tests on the machine of this process."""
+
+    def __init__(self) -> None:
+        self.counts = Counter[ActiveTest]()
+        """How often each test has started, for the report of ``inspect``."""
+
+    def test_socket(
+        self, endpoint: Endpoint, timeout_s: float, user: User | None = None
+    ) -> int | None:
+        """Test whether ``user`` can connect, and send nothing. A TCP server does not notice this.
+
+        The host is an IP address. A path is valid in the file system of ``endpoint.network_pid``.
+        Return 0, the error number, or None if the test is impossible.
+        """
+        return handshake(endpoint, timeout_s, user)
+
+    def test_ports(self, endpoints: Iterable[Endpoint], timeout_s: float) -> dict[Endpoint, int]:
+        """Test many TCP ports at once, as ``test_socket`` does. An impossible test is left out."""
+        return handshake_all(endpoints, timeout_s)
+
+    def connect(
+        self, test: ConnectionTest | RequestTest, endpoint: Endpoint, timeout_s: float
+    ) -> socket.socket:
+        """Open a connection, on which the caller may do only what ``test`` declares.
+
+        Raises:
+            OSError: The connection failed.
+        """
+        self.counts[test] += 1
+        return open_socket(endpoint, timeout_s)
+
+    def connect_for_login(
+        self, test: LoginTest, endpoint: Endpoint, timeout_s: float, peer: Owner | None = None
+    ) -> socket.socket:
+        """Open the connection for one login. With ``peer``, root connects as that user.
+
+        Raises:
+            OSError: The connection failed, or an administrator's login would cross a network.
+        """
+        if test in (LoginTest.PEER, LoginTest.CONSENTED) and not endpoint.path:
+            raise PermissionError(errno.EPERM, "an administrator logs in only on a Unix socket")
+        self.counts[test] += 1
+        return open_socket(endpoint, timeout_s, peer)
+
+    def look_up(self, name: str) -> tuple[str, ...]:
+        """Return the IP addresses that this process's resolver gives for a name. This call blocks.
+
+        Raises:
+            OSError: The name is invalid, or was not resolved.
+        """
+        try:
+            found = socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM)
+        except ValueError:
+            raise socket.gaierror(socket.EAI_NONAME, "The name is invalid") from None
+        return tuple(dict.fromkeys(str(it[4][0]) for it in found))
+
+    def has_address(self, address: str) -> bool:
+        """Check whether an IP address belongs to this machine."""
+        try:
+            with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as unused:
+                unused.bind((address, 0))
+        except OSError:
+            return False
+        return True
+
+    def run(
+        self,
+        test: ProgramTest,
+        argv: Sequence[str],
+        timeout_s: float,
+        *,
+        user: User | None = None,
+        variables: Mapping[str, str] | None = None,
+        stdin: bytes = b"",
+    ) -> ProgramOutput:
+        """Run a tool that ``test`` declares. It gets only ``variables`` and a minimal environment.
+
+        Raises:
+            OSError: The tool is not declared, cannot start, prints too much or does not end in time.
+        """
+        if not is_declared(test, argv):
+            raise PermissionError(errno.EPERM, f"{''.join(argv[:1])} is no declared tool")
+        self.counts[test] += 1
+        done = run_as(user, argv, timeout_s, variables=variables, stdin=stdin)
+        return ProgramOutput(done.returncode, done.stdout, done.stderr)
+
+
+HOST = LocalHost()
