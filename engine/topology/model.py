@@ -72,6 +72,22 @@ class Route(MapPart, frozen=True):
     directory: str = ""
     has_endpoint: bool | None = None
     """Whether the Kubernetes Service at ``upstreams`` has a ready pod. None if that is not known."""
+    is_restricted: bool = False
+    """Whether only some client addresses, or no clients at all, may request it."""
+    needs_login: bool = False
+    """Whether the proxy itself authenticates the client."""
+    is_cached: bool = False
+    """Whether the proxy may answer with a stored copy."""
+    protocol: str = ""
+    """What the upstreams speak: http, https, h2c, grpc, grpcs, fastcgi, uwsgi, scgi or ajp."""
+    upstream_path: str = ""
+    """The path that the target or a rewrite substitutes for ``path``. It may contain variables."""
+    health_path: str = ""
+    """The upstreams' own path for a health check with GET or HEAD that the proxy declares."""
+    pattern: str = ""
+    """The regular expression for its paths, if ``path`` only describes them."""
+    skips_patterns: bool = False
+    """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
 
     @property
     def is_embedded(self) -> bool:
@@ -97,6 +113,11 @@ class Site(MapPart, frozen=True):
     node: str = ""
     is_ingress: bool = False
     """Whether ``proxy`` names a Kubernetes Ingress and no service. ``address`` is its load balancer."""
+    needs_client_certificate: bool = False
+    is_http2_only: bool = False
+    """Whether the port is configured for HTTP/2 alone, so that it may reject HTTP/1.1."""
+    name_patterns: tuple[str, ...] = ()
+    """Its wildcard names, such as ``*.example.org``, and its regular expressions, which start with ``~``."""
 
     @property
     def callees(self) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Omission, Route, Site
@@ -50,6 +50,9 @@ def sites_of(
             access_logs=tuple(dict.fromkeys(it.path for it in host.access_logs)),
             error_logs=host.error_logs,
             certificates=host.certificates,
+            needs_client_certificate=binding.needs_client_certificate,
+            is_http2_only=binding.is_http2_only,
+            name_patterns=host.name_patterns[:MAX_HOST_NAMES],
         )
 
 
@@ -103,11 +106,8 @@ def _routes(
     )[:MAX_ROUTES]
     return tuple(
         Route(
-            it.path,
-            it.kind,
-            it.upstreams,
-            tuple(dict.fromkeys(name for to in it.upstreams for name in callees_at(to))),
-            it.directory,
+            **asdict(it),
+            callees=tuple(dict.fromkeys(name for to in it.upstreams for name in callees_at(to))),
         )
         for it in first
     )

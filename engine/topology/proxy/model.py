@@ -52,6 +52,22 @@ class Location(msgspec.Struct, frozen=True):
     """The servers, with named groups resolved. Empty if only a request determines them."""
     directory: str = ""
     """The directory of the files or scripts. A ``RESPONSE`` has one if an application gives it."""
+    is_restricted: bool = False
+    """Whether only some client addresses, or no clients at all, may request it."""
+    needs_login: bool = False
+    """Whether the proxy itself authenticates the client."""
+    is_cached: bool = False
+    """Whether the proxy may answer with a stored copy."""
+    protocol: str = ""
+    """What the upstreams speak: http, https, h2c, grpc, grpcs, fastcgi, uwsgi, scgi or ajp."""
+    upstream_path: str = ""
+    """The path that the target or a rewrite substitutes for ``path``. It may contain variables."""
+    health_path: str = ""
+    """The upstreams' own path for a health check with GET or HEAD that the proxy declares."""
+    pattern: str = ""
+    """The regular expression for its paths, if ``path`` only describes them."""
+    skips_patterns: bool = False
+    """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
 
 
 class Binding(msgspec.Struct, frozen=True):
@@ -63,6 +79,9 @@ class Binding(msgspec.Struct, frozen=True):
     is_tls: bool = False
     has_proxy_protocol: bool = False
     """Whether a client must begin with a header of the PROXY protocol."""
+    needs_client_certificate: bool = False
+    is_http2_only: bool = False
+    """Whether the port is configured for HTTP/2 alone, so that it may reject HTTP/1.1."""
 
 
 class AccessLog(msgspec.Struct, frozen=True):
@@ -84,6 +103,8 @@ class VirtualHost(msgspec.Struct, frozen=True, kw_only=True):
     locations: tuple[Location, ...] = ()
     error_logs: tuple[str, ...] = ()
     certificates: tuple[str, ...] = ()
+    name_patterns: tuple[str, ...] = ()
+    """Its wildcard names, such as ``*.example.org``, and its regular expressions, which start with ``~``."""
 
 
 class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
