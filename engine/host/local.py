@@ -4,11 +4,13 @@ Each method that a target can notice requires a test from ``effects.py``. The im
 ``active`` keeps observers from the modules below this one.
 """
 
+import asyncio
 import errno
 import socket
+import ssl
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from engine.host.as_user import run_as
 from engine.host.effects import (
@@ -20,8 +22,11 @@ from engine.host.effects import (
     is_declared,
 )
 from engine.host.handshakes import handshake, handshake_all
-from engine.host.sockets import Endpoint, Owner, open_socket
+from engine.host.sockets import Endpoint, Owner, open_socket, socket_in_network
 from engine.host.users import User
+
+if TYPE_CHECKING:
+    import aiohttp
 
 __all__ = ["HOST", "Endpoint", "LocalHost", "ProgramOutput"]
 
@@ -65,6 +70,51 @@ class LocalHost:
         """
         self.counts[test] += 1
         return open_socket(endpoint, timeout_s)
+
+    async def open_stream(
+        self,
+        test: ConnectionTest,
+        endpoint: Endpoint,
+        tls: ssl.SSLContext | None = None,
+        server_name: str | None = None,
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Do the same as ``connect`` in an event loop, for a TCP port in this process's network."""
+        self.counts[test] += 1
+        return await asyncio.open_connection(
+            endpoint.host, endpoint.port, ssl=tls, server_hostname=server_name
+        )
+
+    def http_session(
+        self,
+        test: RequestTest,
+        timeout_s: float | None,
+        *,
+        connect_timeout_s: float | None = None,
+        headers: Mapping[str, str] | None = None,
+        permits: Callable[[str, str], bool] | None = None,
+        keeps_cookies: bool = False,
+        keeps_connections: bool = True,
+    ) -> "aiohttp.ClientSession":
+        """Return a session for the requests that ``test`` declares.
+
+        ``permits`` gets the URL and the Host header of each request. If it returns False, nothing is
+        sent, and the request raises a ``ClientError``.
+        """
+        from engine.host.sessions import create_session
+
+        self.counts[test] += 1
+        return create_session(
+            (timeout_s, connect_timeout_s),
+            headers,
+            permits,
+            keeps_cookies=keeps_cookies,
+            keeps_connections=keeps_connections,
+        )
+
+    def socket_table(self, network_pid: int) -> socket.socket:
+        """Return a netlink socket on which the kernel lists the sockets in a process's network."""
+        sock_diag = 4
+        return socket_in_network(network_pid, socket.AF_NETLINK, socket.SOCK_RAW, sock_diag)
 
     def connect_for_login(
         self, test: LoginTest, endpoint: Endpoint, timeout_s: float, peer: Owner | None = None

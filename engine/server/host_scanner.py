@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-import aiohttp
 import msgspec
 from msgspec.structs import replace
 
@@ -21,6 +20,8 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatu
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult
 from engine.remediation.orchestrators.process.binding import UnmanagedProcess
 from engine.server.host_definitions import QUERY_ERRORS, Definition, is_undefined, read_definition
@@ -175,7 +176,7 @@ def ended_processes(settings: EngineSettings, status: ReportedFleetStatus) -> se
 
 async def _passes(url: str, service: str, settings: EngineSettings) -> bool:
     host, expect = settings.host.get(service, ""), settings.expect.get(service)
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=TIMEOUT_S)) as session:
+    async with HOST.http_session(RequestTest.HEALTH_CHECK, TIMEOUT_S) as session:
         response = await run_health_check(session, url, host, expect=expect)
     return response.answer is HealthCheckResult.WELL
 

@@ -158,10 +158,7 @@ class LiveDiagnostics:
         form |= {"timeout": f"{PROMQL_TIMEOUT_S}s", "limit": MAX_PROMQL_SERIES}
         try:
             async with (
-                aiohttp.ClientSession(
-                    timeout=aiohttp.ClientTimeout(total=PROMQL_TIMEOUT_S + 2),
-                    headers=prometheus_api.headers_of(server),
-                ) as session,
+                prometheus_api.open_session(server, PROMQL_TIMEOUT_S + 2) as session,
                 session.post(
                     f"{server.url.rstrip('/')}/api/v1/query_range",
                     data={key: str(value) for key, value in form.items()},

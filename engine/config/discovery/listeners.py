@@ -7,6 +7,7 @@ import msgspec
 
 from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
+from engine.host.local import HOST, Endpoint
 from engine.remediation.orchestrators.discovered import DiscoveredService
 
 CONNECT_TIMEOUT_S = 1.0
@@ -28,10 +29,5 @@ async def _with_listeners(service: DiscoveredService) -> DiscoveredService:
 
 
 async def _accepts(address: str, port: int) -> bool:
-    try:
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            _, writer = await asyncio.open_connection(address, port)
-    except OSError:
-        return False
-    writer.transport.abort()
-    return True
+    endpoint = Endpoint(host=address, port=port)
+    return await asyncio.to_thread(HOST.test_socket, endpoint, CONNECT_TIMEOUT_S) == 0

@@ -2,8 +2,6 @@
 
 import asyncio
 import re
-import secrets
-import socket
 import ssl
 from collections.abc import Iterable, Iterator
 from http import HTTPStatus
@@ -22,6 +20,8 @@ from engine.config.discovery.settings_files import (
     lines_in,
 )
 from engine.core.net.host_names import is_address
+from engine.host.effects import ConnectionTest
+from engine.host.local import HOST, Endpoint
 from engine.remediation.orchestrators.health_checks import PageResponse, is_same_page
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
@@ -70,7 +70,8 @@ async def is_catch_all(
     session: aiohttp.ClientSession, target: RequestTarget, page: PageResponse
 ) -> bool:
     """Check whether a site returns ``page`` for any path, as a single-page application does."""
-    unknown = urljoin(target.url, f"/no-such-page-{secrets.token_hex(4)}")
+    # Only standard health checks may be requested, and no application has those of two frameworks.
+    unknown = urljoin(target.url, "/q/health" if "/actuator/" in target.url else "/actuator/health")
     other = await fetch(session, RequestTarget(unknown, target.host))
     if other is None or (other.status, other.kind) != (page.status, page.kind):
         return False
@@ -144,24 +145,15 @@ async def _following(
 async def is_local(url: str) -> bool:
     """Check whether the host of ``url`` resolves to this machine only."""
     try:
-        loop = asyncio.get_running_loop()
-        found = await loop.getaddrinfo(urlsplit(url).hostname, 0, type=socket.SOCK_STREAM)
+        found = await asyncio.to_thread(HOST.look_up, urlsplit(url).hostname or "")
     except (OSError, ValueError):
         return False
-    return bool(found) and all(_is_own(family, address) for family, _, _, _, address in found)
+    return bool(found) and all(map(_is_own, found))
 
 
-def _is_own(
-    family: int, address: tuple[str, int] | tuple[str, int, int, int] | tuple[int, bytes]
-) -> bool:
-    if address[0] == "::1":
-        return True  # Even where IPv6 is switched off, hosts files list it for localhost.
-    try:
-        with socket.socket(family, socket.SOCK_STREAM) as candidate:
-            candidate.bind(address)  # Only an address of this machine can be bound.
-    except OSError:
-        return False
-    return True
+def _is_own(address: str) -> bool:
+    # Even where IPv6 is switched off, hosts files list ::1 for localhost.
+    return address == "::1" or HOST.has_address(address)
 
 
 async def certificate_names(address: str, port: int, name: str = "") -> tuple[str, ...] | None:
@@ -181,8 +173,8 @@ async def _served_names(address: str, port: int, name: str) -> tuple[str, ...] |
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
         async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
-            _, writer = await asyncio.open_connection(
-                address, port, ssl=context, server_hostname=name
+            _, writer = await HOST.open_stream(
+                ConnectionTest.TLS_HANDSHAKE, Endpoint(host=address, port=port), context, name
             )
     except (OSError, ValueError):
         return None
@@ -215,9 +207,8 @@ def candidate_names(certificates: Iterable[str]) -> tuple[str, ...]:
 def _names_of_this_machine() -> Iterator[str]:
     for line in lines_in(HOSTS_FILE):
         address, *names = line.partition("#")[0].lower().split()
-        family = socket.AF_INET6 if ":" in address else socket.AF_INET
         # Lists of blocked sites use the unspecified address, which has only zeros.
-        if is_address(address) and address.strip("0.:") and _is_own(family, (address, 0)):
+        if is_address(address) and address.strip("0.:") and _is_own(address):
             yield from (it for it in names if not it.startswith("ip6-"))
 
 

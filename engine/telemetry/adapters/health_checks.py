@@ -14,6 +14,8 @@ from engine.checks.synthetic.expectation import BodyExpectation, check_key
 from engine.core.clock import Clock
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.core.process import cpu_wait
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.telemetry.adapters.health_probe import (
     MIN_ERROR_STATUS,
     TCP,
@@ -125,10 +127,7 @@ class HealthChecker:
                 outcome = RequestOutcome(said.answer, took_ms, reason=said.reason)
                 self._hear(service, (outcome,), said, took_ms)
 
-        async with aiohttp.ClientSession(
-            timeout=aiohttp.ClientTimeout(total=timeout_ms / 1_000),
-            cookie_jar=aiohttp.DummyCookieJar(),
-        ) as session:
+        async with HOST.http_session(RequestTest.HEALTH_CHECK, timeout_ms / 1_000) as session:
             while True:
                 now_ms = self._clock.monotonic_ns() / 1_000_000
                 # Add half a millisecond, so that an early timer cannot cause two rounds in one interval.

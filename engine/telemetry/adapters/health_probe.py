@@ -4,6 +4,9 @@
 """
 
 import asyncio
+import errno
+import os
+import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -21,6 +24,8 @@ from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
+from engine.host.effects import ConnectionTest, RequestTest
+from engine.host.local import HOST, Endpoint
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -55,6 +60,10 @@ TICK_S = 0.25
 CONNECT_TIMEOUT_S = 1.9
 """TCP connect timeout. A listening port accepts connections immediately."""
 GREETING_TIMEOUT_S = 0.2
+MYSQL_PORT = 3306
+_MYSQL_GREETING = re.compile(rb"(?s).\0\0\0\n\d+\.\d")
+_COUNTING_SERVERS: set[Endpoint] = set()
+"""The checked servers that greet as MySQL, which blocks a remote host after 100 connections without a login."""
 MAX_GREETING_BYTES = 512
 """Maximum size of a server greeting.
 
@@ -158,13 +167,9 @@ class CheckRunner:
     async def run(self) -> None:
         """Run the checks until cancelled."""
         # Use a new connection for each request, so that each check also tests that the port accepts
-        # connections.
-        connector = aiohttp.TCPConnector(force_close=True)
-        # A load balancer's cookie would tie this process to one replica.
-        jar = aiohttp.DummyCookieJar()
-        timeout = aiohttp.ClientTimeout(total=None)
+        # connections. A load balancer's cookie would tie this process to one replica.
         async with (
-            aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=jar) as session,
+            HOST.http_session(RequestTest.NAMED_BY_USER, None, keeps_connections=False) as session,
             asyncio.TaskGroup() as tasks,
         ):
             scheduler, late_s = current_scheduler(), 0.0
@@ -308,14 +313,32 @@ async def accepts_connections(address: str) -> bool:
         OSError: The connection failed, or timed out (``TimeoutError``).
     """
     host, _, port = address.rpartition(":")
+    endpoint = Endpoint(host=host.strip("[]"), port=int(port))
+    if endpoint in _COUNTING_SERVERS or (endpoint.port == MYSQL_PORT and _is_remote(endpoint)):
+        await asyncio.to_thread(_test_silently, endpoint)
+        return True
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
-        reader, writer = await asyncio.open_connection(host.strip("[]"), int(port))
+        reader, writer = await HOST.open_stream(ConnectionTest.GREETING, endpoint)
     greeting = b""
     with suppress(TimeoutError, OSError):
         async with asyncio.timeout(GREETING_TIMEOUT_S):
             greeting = await reader.read(MAX_GREETING_BYTES)
     writer.transport.abort()
+    if _MYSQL_GREETING.match(greeting) and _is_remote(endpoint):
+        _COUNTING_SERVERS.add(endpoint)
     return cause_in(greeting.decode(errors="replace")) != CONNECTIONS_EXHAUSTED
+
+
+def _is_remote(endpoint: Endpoint) -> bool:
+    return endpoint.host not in ("127.0.0.1", "::1", "localhost")
+
+
+def _test_silently(endpoint: Endpoint) -> None:
+    """Raise ``OSError`` unless an address of ``endpoint`` answers an incomplete handshake."""
+    resolved = [Endpoint(host=it, port=endpoint.port) for it in HOST.look_up(endpoint.host)]
+    errors = HOST.test_ports(resolved, CONNECT_TIMEOUT_S).values()
+    if number := min(errors, default=errno.ETIMEDOUT):
+        raise OSError(number, os.strerror(number))
 
 
 async def run_health_check(

@@ -22,6 +22,8 @@ from engine.core.io import bounded_json
 from engine.core.io.bounded_json import JsonLimitExceeded, gc_paused
 from engine.core.net.token import read_token
 from engine.core.net.url_passwords import mask_url_passwords
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig, Query
 from engine.telemetry.adapters.series import Unusable, series_name
@@ -260,8 +262,9 @@ def open_session(server: PrometheusConfig, timeout_s: float = TIMEOUT_S) -> aioh
     Raises:
         Malformed: The token file cannot be used.
     """
-    timeout = aiohttp.ClientTimeout(total=timeout_s)
-    return aiohttp.ClientSession(timeout=timeout, headers=headers_of(server))
+    return HOST.http_session(
+        RequestTest.METRICS, timeout_s, headers=headers_of(server), keeps_cookies=True
+    )
 
 
 def headers_of(server: PrometheusConfig) -> dict[str, str]:

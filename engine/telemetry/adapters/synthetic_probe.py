@@ -21,6 +21,8 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io import bounded_json
 from engine.core.net.url_passwords import mask_url_passwords
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.stream.state import PROBE_SOURCE
 from engine.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck, probe
 from engine.telemetry.adapters.health_tls import Trust
@@ -139,8 +141,7 @@ class SyntheticProbe:
             return
         server = self._asked.server
         headers = headers_of(server) if self._asked.query and server is not None else {}
-        timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
-        async with aiohttp.ClientSession(timeout=timeout, headers=headers) as session:
+        async with HOST.http_session(RequestTest.METRICS, TIMEOUT_S, headers=headers) as session:
             while True:
                 began_ns = self._clock.monotonic_ns()
                 await self.ask(session)

@@ -12,6 +12,7 @@ import msgspec
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.consent import SessionConsent
 from engine.checks.datastores.read import processes
+from engine.checks.datastores.read.admission import admits_administrator
 from engine.checks.datastores.read.credentials import (
     StoredAccount,
     configured_password,
@@ -27,8 +28,9 @@ from engine.checks.datastores.settings import (
 )
 from engine.checks.datastores.store import Store
 from engine.core.installation import COMMAND
+from engine.host.effects import LoginTest
+from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, socket_inodes
-from engine.host.sockets import Endpoint, open_socket
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""
@@ -38,6 +40,8 @@ CONSOLE = "pgbouncer"
 """The database of PgBouncer's admin console, and the user as which its own Unix user logs in."""
 MAX_ENDPOINTS = 3
 _PEER_AUTHENTICATED = (StoreType.POSTGRES, StoreType.PGBOUNCER)
+_WRONG_PASSWORD = ("1045", "28P01")
+"""The error codes of MySQL and PostgreSQL."""
 _WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
 _RABBITMQ_OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 25672, 61613})
 
@@ -73,6 +77,8 @@ class Login(msgspec.Struct, frozen=True, kw_only=True):
     password: str = ""
     is_administrator: bool = False
     """Whether this is the access that the local administrator has without a password."""
+    is_consented: bool = False
+    """Whether the user has just agreed to this attempt, which may fail."""
 
     def __repr__(self) -> str:
         return f"Login({self.user}, {self.endpoint})"
@@ -122,8 +128,11 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         stored = load_account(self.credentials_dir, self.configured_name or self.service)
         return stored if stored and stored.type is self.type else None
 
-    def administrator_logins(self) -> list[Login]:
-        """Return the logins that need no password. There are none if the settings name an account."""
+    def administrator_logins(self, *, is_consented: bool = False) -> list[Login]:
+        """Return the logins that are known to need no password, or that the user has agreed to try.
+
+        There are none if the settings name an account.
+        """
         if self.config.user or self.config.password_file or self.config.password_env:
             return []
         if self.type is StoreType.REDIS:
@@ -133,7 +142,12 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         user = "root" if self.type is StoreType.MYSQL else _postgres_superuser(self.server)
         user = CONSOLE if self.type is StoreType.PGBOUNCER else user
         local = [it for it in self.endpoints if it.path][:1]
-        return [Login(endpoint=it, user=user, is_administrator=True) for it in local]
+        if not (is_consented or admits_administrator(self.server, user, self.config.database)):
+            return []
+        return [
+            Login(endpoint=it, user=user, is_administrator=True, is_consented=is_consented)
+            for it in local
+        ]
 
     def connect(
         self,
@@ -148,11 +162,17 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         errors: list[StoreError] = []
         if logins is None:
             logins = self.account_logins() + self.administrator_logins()
+        rejected: set[tuple[str, str, bool]] = set()
         for login in logins:
+            # A password is as wrong at the next TCP address, and each attempt counts towards a lock.
+            if (attempt := (login.user, login.password, bool(login.endpoint.path))) in rejected:
+                continue
             try:
                 return driver(self, login)
             except StoreError as error:
                 errors.append(error)
+                if error.code in _WRONG_PASSWORD:
+                    rejected.add(attempt)
         # A full server may still admit its administrator, so all logins are tried first.
         for kind in (StoreFullError, AccessDeniedError):
             if worst := next((it for it in errors if isinstance(it, kind)), None):
@@ -166,8 +186,12 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             StoreError: The connection failed.
         """
         is_peer = login.is_administrator and self.type in _PEER_AUTHENTICATED
+        test = LoginTest.CONSENTED if login.is_consented else LoginTest.ACCOUNT
+        if login.is_administrator and not login.is_consented:
+            test = LoginTest.PEER if login.user else LoginTest.ANONYMOUS
         try:
-            return open_socket(login.endpoint, TIMEOUT_S, self.server if is_peer else None)
+            peer = self.server if is_peer else None
+            return HOST.connect_for_login(test, login.endpoint, TIMEOUT_S, peer)
         except PermissionError as error:
             raise AccessDeniedError(f"this user may not connect to it ({error.strerror})") from None
         except OSError as error:

@@ -3,7 +3,6 @@
 import os
 import secrets
 import shlex
-import subprocess
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
@@ -24,6 +23,8 @@ from engine.checks.datastores.read.rabbitmq import ManagementApi
 from engine.checks.datastores.read.redis_connection import RedisConnection
 from engine.checks.datastores.settings import StoreType
 from engine.core.io.files import replace_file
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 
 RABBITMQCTL_TIMEOUT_S = 60.0
 """Each call starts an Erlang node, which is slow on a busy machine."""
@@ -71,7 +72,8 @@ def create_account(
     Raises:
         StoreError: The local administrator has no access without a password, or a statement failed.
     """
-    statements, logins = _statements(account, may_signal), access.administrator_logins()
+    statements = _statements(account, may_signal)
+    logins = access.administrator_logins(is_consented=True)
     if access.type is StoreType.RABBITMQ:
         for it in statements:
             try:
@@ -124,18 +126,15 @@ def _rabbitmq_alternative(statement: str) -> str:
 def _rabbitmqctl(access: StoreAccess, arguments: str, password: str) -> None:
     client = [it for it in access.describe().client if it != "sudo"]
     try:
-        done = subprocess.run(
+        done = HOST.run(
+            ProgramTest.ACCOUNT_SETUP,
             [*client, *shlex.split(arguments)],
-            input=f"{password}\n",
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=RABBITMQCTL_TIMEOUT_S,
-            env=os.environ | {"LC_ALL": "C.UTF-8"},
-            check=False,
+            RABBITMQCTL_TIMEOUT_S,
+            variables=os.environ | {"LC_ALL": "C.UTF-8"},
+            stdin=f"{password}\n".encode(),
         )
-    except (OSError, subprocess.TimeoutExpired) as error:
+    except OSError as error:
         raise StoreError(f"{client[0]} failed ({error})") from None
     if done.returncode:
-        output = " ".join((done.stderr or done.stdout).split())[:200]
+        output = " ".join((done.stderr or done.stdout).decode(errors="replace").split())[:200]
         raise StoreError(output.replace(password, ""))

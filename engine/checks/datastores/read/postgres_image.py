@@ -1,6 +1,6 @@
 """Finds the superuser's name of a server that runs the official PostgreSQL image."""
 
-import subprocess
+import os
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -8,6 +8,8 @@ from pathlib import Path
 import msgspec
 
 from engine.checks.datastores.read.processes import ServerProcess
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 from engine.host.processes import path_in_root, proc_text
 
 DOCKER_TIMEOUT_S = 3.0
@@ -20,7 +22,7 @@ def image_superuser(server: ServerProcess) -> str:
     name = _named_in(proc_text(server.pid, "environ").split("\0"), server.pid)
     if not name and server.container:
         # Newer images remove the variable before they start the server.
-        with suppress(OSError, subprocess.SubprocessError, msgspec.DecodeError):
+        with suppress(OSError, msgspec.DecodeError):
             return _configured_name(server.container, server.pid)
     return name
 
@@ -28,9 +30,7 @@ def image_superuser(server: ServerProcess) -> str:
 @lru_cache(maxsize=64)
 def _configured_name(container: str, pid: int) -> str:
     argv = ("docker", "inspect", "--format", "{{json .Config.Env}}", container)
-    output = subprocess.check_output(
-        argv, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=DOCKER_TIMEOUT_S
-    )
+    output = HOST.run(ProgramTest.SYSTEM_QUERY, argv, DOCKER_TIMEOUT_S, variables=os.environ).stdout
     return _named_in(msgspec.json.decode(output, type=list[str]), pid)
 
 

@@ -9,6 +9,8 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from engine.checks.datastores.read.access import StoreAccess
 from engine.checks.datastores.standby import Standby
+from engine.host.effects import ConnectionTest
+from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of
 
 SILENT_MS = 5_000
@@ -85,8 +87,9 @@ def _accepts(host: str, port: str, user: str) -> bool | None:
     """
     if not re.fullmatch(r"[\w.:-]+", host) or not port.isdecimal():
         return None
+    endpoint = Endpoint(host=host, port=int(port))
     try:
-        with socket.create_connection((host, int(port)), PROBE_TIMEOUT_S) as opened:
+        with HOST.connect(ConnectionTest.READINESS, endpoint, PROBE_TIMEOUT_S) as opened:
             if not user:
                 return True
             options = f"user\0{user}\0replication\0true\0\0".encode()

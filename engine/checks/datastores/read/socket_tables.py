@@ -7,11 +7,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from engine.host.sockets import socket_in_network
+from engine.host.local import HOST
 
 MAX_SOCKETS = 20_000
 """Maximum number of sockets read from one table."""
-_NETLINK_SOCK_DIAG = 4
 _BY_FAMILY = 20
 _DUMP_REQUEST = 0x301
 _ESTABLISHED = 1 << 1
@@ -82,7 +81,7 @@ def plain_address(address: str) -> str:
 
 
 def _open(pid: int) -> socket.socket:
-    link = socket_in_network(pid, socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG)
+    link = HOST.socket_table(pid)
     link.settimeout(2.0)
     return link
 

@@ -2,11 +2,9 @@
 
 import os
 import re
-import selectors
 import shutil
 import signal
 import stat
-import subprocess
 import sysconfig
 import time
 from collections.abc import Callable, Iterator
@@ -24,7 +22,10 @@ from engine.checks.evidence.stacks import (
     parse_thread_print,
 )
 from engine.checks.host.read import proc
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 from engine.host.processes import path_in_root, proc_text, status_numbers
+from engine.host.users import User
 
 MAX_OUTPUT_BYTES = 4 << 20
 MAX_FILE_BYTES = 128 << 10
@@ -134,37 +135,22 @@ def _output(command: list[str], deadline_s: float, owner: tuple[int, int] | None
     name, left_s = Path(command[0]).name, deadline_s - time.monotonic()
     if left_s <= 0:
         raise CheckUnavailableError(f"no time was left for {name}")
-    user, group = owner if owner and owner[0] != os.geteuid() else (None, None)
-    with subprocess.Popen(
-        command,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        cwd="/",
-        env={} if owner else None,
-        user=user,
-        group=group,
-        extra_groups=None if user is None else [],
-        start_new_session=True,
-    ) as tool:
-        assert tool.stdout is not None
-        output = bytearray()
-        try:
-            with selectors.DefaultSelector() as ready:
-                ready.register(tool.stdout, selectors.EVENT_READ)
-                while len(output) < MAX_OUTPUT_BYTES:
-                    if not ready.select(deadline_s - time.monotonic()):
-                        raise CheckUnavailableError(f"{name} did not finish in time")
-                    if not (chunk := os.read(tool.stdout.fileno(), 1 << 16)):
-                        break
-                    output += chunk
-            with suppress(subprocess.TimeoutExpired):
-                if tool.wait(0.1):
-                    reason = output.decode(errors="replace").strip().partition("\n")[0]
-                    raise CheckUnavailableError(f"{name} failed: {reason[:200]}")
-        finally:
-            tool.kill()
-    return bytes(output)
+    if owner and os.geteuid() not in (0, owner[0]):
+        raise CheckUnavailableError(f"{name} must run as the process's user")
+    try:
+        done = HOST.run(
+            ProgramTest.STACK_DUMP,
+            command,
+            left_s,
+            user=owner and User(*owner),
+            variables=None if owner else os.environ,
+        )
+    except TimeoutError:
+        raise CheckUnavailableError(f"{name} did not finish in time") from None
+    if done.returncode:
+        reason = (done.stderr or done.stdout).decode(errors="replace").strip().partition("\n")[0]
+        raise CheckUnavailableError(f"{name} failed: {reason[:200]}")
+    return done.stdout[:MAX_OUTPUT_BYTES]
 
 
 def _php(pid: int, config: str, _deadline_s: float) -> list[ThreadStack]:

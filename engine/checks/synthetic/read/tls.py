@@ -20,8 +20,9 @@ from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
+from engine.host.effects import ConnectionTest
+from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, process_tree, socket_inodes
-from engine.host.sockets import Endpoint, open_socket
 
 TIMEOUT_S = 3.0
 MAX_CHAIN = 16
@@ -92,7 +93,7 @@ def _handshake(endpoint: TlsEndpoint, *, verify: bool) -> tuple[list[Certificate
     context.check_hostname = False
     address = Endpoint(host=endpoint.host, port=endpoint.port, network_pid=endpoint.network_pid)
     with (
-        open_socket(address, TIMEOUT_S) as plain,
+        HOST.connect(ConnectionTest.TLS_HANDSHAKE, address, TIMEOUT_S) as plain,
         context.wrap_socket(
             _announced(plain, endpoint), server_hostname=endpoint.server_name or None
         ) as link,
@@ -207,9 +208,4 @@ def _listening_sockets(pid: int) -> dict[int, tuple[str, int]]:
 
 def is_local(address: str) -> bool:
     """Check whether the IP ``address`` belongs to this machine."""
-    try:
-        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as unused:
-            unused.bind((address, 0))
-    except OSError:
-        return False
-    return True
+    return HOST.has_address(address)

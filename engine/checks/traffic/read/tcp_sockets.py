@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from engine.checks.datastores.read.socket_tables import plain_address
 from engine.checks.traffic.sockets import TcpSocket
-from engine.host.sockets import socket_in_network
+from engine.host.local import HOST
 
 MAX_PARTS = 256
 """Limit on the parts of the kernel's response, which is about 20,000 sockets."""
-_SOCK_DIAG, _BY_FAMILY, _DUMP, _INFO = 4, 20, 0x301, 2
+_BY_FAMILY, _DUMP, _INFO = 20, 0x301, 2
 _ESTABLISHED, _SYN_SENT, _CLOSE_WAIT, _LISTEN = 1, 2, 8, 10
 _STATES = sum(1 << it for it in (_ESTABLISHED, _SYN_SENT, _CLOSE_WAIT, _LISTEN))
 _HEADER = struct.Struct("=IHHII")
@@ -27,7 +27,7 @@ def read_tcp_sockets(pid: int) -> list[TcpSocket]:
     Raises:
         OSError: The namespace cannot be entered, or it has too many sockets.
     """
-    with socket_in_network(pid, socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+    with HOST.socket_table(pid) as kernel:
         kernel.settimeout(1)
         families = (socket.AF_INET, socket.AF_INET6)
         return [_parse(it) for family in families for it in _dump(kernel, family)]

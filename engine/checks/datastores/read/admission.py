@@ -1,0 +1,77 @@
+"""Reads the files that show whether a database admits this process as its administrator."""
+
+import os
+import posixpath
+import re
+import stat
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+from engine.checks.datastores.admission import (
+    Admission,
+    mariadb_admission,
+    mysql_admission,
+    postgres_admission,
+)
+from engine.checks.datastores.read.processes import ServerProcess
+from engine.checks.datastores.settings import StoreType
+from engine.host.processes import path_in_root, proc_text
+
+BLOCK_BYTES = 1 << 20
+"""A multiple of every page size, so that no row is split."""
+MAX_BLOCKS = 32
+"""The table of accounts is created with the server, so it is near the start of its file."""
+REREAD_S = 60
+_SETTING = r"(?m)^(?:--|-c)?\s*{}\s*=\s*'?([^'\n#]+)"
+
+
+def admits_administrator(server: ServerProcess, user: str, database: str) -> bool:
+    """Check, without a login, whether ``server`` would admit this process as ``user``."""
+    if server.type is StoreType.MYSQL:
+        admission, is_peer = _mysql(server.pid), os.geteuid() == 0
+    else:
+        # PgBouncer always admits its own operating-system user to its console.
+        admission, is_peer = Admission.PEER, os.geteuid() in (0, server.uid)
+        if server.type is StoreType.POSTGRES:
+            admission = postgres_admission(_hba_rules(server.pid), user, database)
+    return admission is Admission.ANYBODY or (admission is Admission.PEER and is_peer)
+
+
+def _mysql(pid: int) -> Admission:
+    if table := b"".join(_blocks(pid, "mysql/global_priv.MAD")):
+        return mariadb_admission(table)
+    return _tablespace(pid, int(time.monotonic() // REREAD_S))
+
+
+@lru_cache(maxsize=16)
+def _tablespace(pid: int, _period: int) -> Admission:
+    return mysql_admission(b"".join(it for it in _blocks(pid, "mysql.ibd") if b"root    " in it))
+
+
+def _hba_rules(pid: int) -> str:
+    def text(path: str) -> str:
+        return next(_blocks(pid, path), b"").decode(errors="replace")
+
+    def setting(name: str, lines: str) -> str:
+        return "".join(re.findall(_SETTING.format(name), lines)[-1:]).strip()
+
+    arguments = proc_text(pid, "cmdline").replace("\0", "\n")
+    directory = "".join(re.findall(r"(?m)^-D\n?(/.*)", arguments)[-1:])
+    main = setting("config[_-]file", arguments) or posixpath.join(directory, "postgresql.conf")
+    named = setting("hba[_-]file", f"{text(main)}\n{text('postgresql.auto.conf')}\n{arguments}")
+    return text(named or posixpath.join(directory, "pg_hba.conf"))
+
+
+def _blocks(pid: int, path: str) -> Iterator[bytes]:
+    """Yield the start of a regular file. A relative path starts in the server's data directory."""
+    with suppress(OSError):
+        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
+        try:
+            if stat.S_ISREG(os.fstat(held).st_mode):
+                with Path(f"/proc/self/fd/{held}").open("rb") as file:
+                    yield from filter(None, (file.read(BLOCK_BYTES) for _ in range(MAX_BLOCKS)))
+        finally:
+            os.close(held)

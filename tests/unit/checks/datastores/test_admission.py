@@ -1,0 +1,93 @@
+"""The checks log in as an administrator only if the server's files show that this works."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pymysql
+import pytest
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.datastores.admission import Admission, mariadb_admission, postgres_admission
+from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
+
+PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        ("local all postgres peer\nlocal all all scram-sha-256", Admission.PEER),
+        ("#local all all peer\r\nlocal all all pam\r\n", Admission.NOBODY),
+        ('local shop all md5\nlocal all app, "postgres" \\\n trust', Admission.ANYBODY),
+        ("local all postgres reject\nlocal all all trust", Admission.NOBODY),
+        ("host all all 127.0.0.1/32 trust\nlocal replication all peer", Admission.NOBODY),
+        ("", Admission.NOBODY),
+    ],
+)
+def test_the_first_matching_rule_of_postgres_decides(rules, expected):
+    assert postgres_admission(rules, "postgres", "postgres") is expected
+
+
+@pytest.mark.parametrize(
+    "other",
+    [b'{"plugin":"ed25519"}', b'{"plugin', b'{"auth_or":[1]}', b'{"account_locked":true}'],
+)
+def test_a_replaced_row_of_mariadb_does_not_outweigh_a_stricter_or_damaged_one(other):
+    row = b'localhostroot{"plugin":"unix_socket"}\0'
+    assert mariadb_admission(row) is Admission.PEER
+    assert mariadb_admission(row + b"localhostroot" + other) is Admission.NOBODY
+
+
+@contextmanager
+def mysql_after(statement):
+    """Yield the pid of a server that was restarted after ``statement``, and a cursor of another user."""
+    with tempfile.TemporaryDirectory() as home:
+        base, port = Path(PROGRAM).parents[1], free_port()
+        options = ["--no-defaults", f"--basedir={base}", f"--datadir={home}/data", "--user=root"]
+        init = [base / "bin/mariadb-install-db", *options, "--skip-test-db"]
+        if "mariadb" not in PROGRAM:
+            init = [PROGRAM, *options, "--initialize-insecure"]
+            options += ["--plugin-load-add=auth_socket.so", "--mysqlx=OFF"]
+        subprocess.run(init, check=True, capture_output=True)
+        options += [f"--port={port}", f"--socket={home}/socket", "--bind-address=127.0.0.1"]
+        for user in ("root", "app"):
+            with running([PROGRAM, *options]) as process:
+                until(lambda: accepts(port) and Path(home, "socket").exists())
+                with closing(pymysql.connect(unix_socket=f"{home}/socket", user=user)) as client:
+                    if user == "app":
+                        yield process.pid, client.cursor()
+                        return
+                    for it in ("CREATE USER app", statement, "SHUTDOWN"):
+                        client.cursor().execute(it)
+                process.wait(120)
+
+
+@pytest.mark.fleet
+@pytest.mark.skipif(not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL")
+@pytest.mark.parametrize(
+    ("identified", "is_read"),
+    [
+        ("BY 'a long password'", False),
+        ("BY ''", True),
+        (f"WITH {'unix_socket' if 'mariadb' in PROGRAM else 'auth_socket'}", True),
+    ],
+)
+def test_root_gets_no_failed_login(identified, is_read):
+    with mysql_after(f"ALTER USER root@localhost IDENTIFIED {identified}") as (pid, cursor):
+
+        def connections():
+            cursor.execute("SHOW GLOBAL STATUS LIKE 'Connections'")
+            return int(cursor.fetchone()[1])
+
+        before = connections()
+        with closing(Monitor(pid)) as monitor:
+            if is_read:
+                monitor.run(once=True)
+            else:
+                with pytest.raises(CheckUnavailableError, match="no monitoring account"):
+                    monitor.run(once=True)
+        assert (connections() > before) is is_read
