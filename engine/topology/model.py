@@ -165,6 +165,8 @@ class Omission(MapPart, frozen=True):
     subject: str
     reason: str
     """A full sentence, with the remedy if there is one."""
+    hides_sites: bool = False
+    """Whether sites or their backends may therefore go unchecked."""
 
 
 class SystemMap(MapPart, frozen=True):

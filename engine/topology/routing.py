@@ -47,11 +47,17 @@ def route_for(routes: Sequence[_Rule], path: str) -> _Rule | None:
 
 def serves_name(site: Site, name: str) -> bool:
     """Check whether the host ``name`` is one of the site's names, or matches one of its patterns."""
+    return any(matches_name(it, name) for it in (*site.host_names, *site.name_patterns))
+
+
+def matches_name(pattern: str, name: str) -> bool:
+    """Check whether a host name, a wildcard or a regular expression after ``~`` matches ``name``."""
     name = name.lower().removesuffix(".")
-    return name in site.host_names or any(
-        search_pattern(f"(?i){it[1:]}" if it.startswith("~") else f"^{glob_pattern(it)}$", name)
-        for it in site.name_patterns
-    )
+    if pattern.startswith("~"):
+        return bool(search_pattern(f"(?i){pattern[1:]}", name))
+    if "*" in pattern:
+        return bool(search_pattern(f"(?i)^{glob_pattern(pattern)}$", name))
+    return pattern.lower() == name
 
 
 def _normalized(target: str) -> str:

@@ -1,12 +1,22 @@
 """Derives the sites of a proxy from its virtual hosts. No I/O."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import asdict, replace
 
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Omission, Route, Site
-from engine.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
+from engine.topology.proxy.model import (
+    MAX_LOCATIONS,
+    UNREAD_PATHS,
+    Address,
+    Binding,
+    Location,
+    RouteKind,
+    VirtualHost,
+    host_names,
+)
 from engine.topology.readings import ServiceReading
 
 MAX_ROUTES, MAX_HOST_NAMES = 32, 16
@@ -23,30 +33,40 @@ def sites_of(
     listening = {it.address for it in proxy.service.listeners}
     has_names = any(it.names for it in proxy.proxy.hosts)
     taken: dict[str, VirtualHost] = {}
+    shadowed, routed = list[tuple[str, VirtualHost]](), set[Address]()
+    sharing = Counter(
+        port for host in proxy.proxy.hosts for port in {it.port for it in host.bindings}
+    )
     for host in sorted(proxy.proxy.hosts, key=_rank):
-        bindings = sorted(host.bindings, key=lambda it: (it.has_proxy_protocol, not it.is_tls))
+        bindings = sorted(host.bindings, key=_binding_rank)
         served = ((it, at) for it in bindings if (at := _address(it, listening, proxy)))
         binding, address = next(served, (bindings[0] if bindings else Binding("", 0), None))
-        name = next((it for it in host.names if it not in taken), "")
-        if not name:
-            if host.names and (binding.port in _WEB_PORTS or not _has_application(host)):
-                continue
-            name = f"{(*host.names, proxy.name)[0]}:{binding.port}"
-        is_content = _has_application(host) or (not has_names and _has(host, RouteKind.FILES))
-        if name in taken or (host.names and _is_alias(host, taken)):
+        # Beside other virtual hosts, only a request that names the address reaches this one.
+        literal = host.names or (host.address_names if sharing[binding.port] > 1 else ())
+        names = (*literal, *host.name_patterns)
+        name = _free_name(host, names, binding, proxy.name, taken)
+        if not name or (host.names and _is_alias(host, taken)):
+            shadowed.append((f"{(*names, proxy.name)[0]}:{binding.port}", host))
             continue
-        taken |= dict.fromkeys((name, *host.names), host)
-        if not (host.names or is_content):
+        taken |= dict.fromkeys((name, *names), host)
+        has_files = _has(host, RouteKind.FILES) and not _redirects(host)
+        if not (host.names or _has_application(host) or (has_files and (names or not has_names))):
             yield Omission(name, "This virtual host has neither a host name nor a backend.")
             continue
+        routes = _routes(host, callees_at)
+        routed.update(to for it in routes for to in it.upstreams)
+        if any(it.path == UNREAD_PATHS.path for it in routes):
+            yield Omission(
+                name, f"Only {MAX_LOCATIONS} rules of a site are read.", hides_sites=True
+            )
         yield Site(
             name,
             proxy.name,
-            host_names=tuple(sorted(host.names, key=lambda it: it != name))[:MAX_HOST_NAMES],
+            host_names=tuple(sorted(literal, key=lambda it: it != name))[:MAX_HOST_NAMES],
             address=address,
             is_tls=binding.is_tls,
             has_proxy_protocol=binding.has_proxy_protocol,
-            routes=_routes(host, callees_at),
+            routes=routes,
             access_logs=tuple(dict.fromkeys(it.path for it in host.access_logs)),
             error_logs=host.error_logs,
             certificates=host.certificates,
@@ -54,6 +74,34 @@ def sites_of(
             is_http2_only=binding.is_http2_only,
             name_patterns=host.name_patterns[:MAX_HOST_NAMES],
         )
+    for name, host in shadowed:
+        # Beside a redirect to HTTPS, a backend only answers the challenges for certificates.
+        if not routed.issuperset(
+            to for it in host.locations if ".well-known" not in it.path for to in it.upstreams
+        ):
+            yield Omission(
+                name, "Another virtual host has the same name and other backends.", hides_sites=True
+            )
+
+
+def _binding_rank(it: Binding) -> tuple[bool, ...]:
+    return it.has_proxy_protocol, it.needs_client_certificate, it.is_http2_only, not it.is_tls
+
+
+def _free_name(
+    host: VirtualHost,
+    names: Sequence[str],
+    binding: Binding,
+    proxy: str,
+    taken: dict[str, VirtualHost],
+) -> str:
+    """Return the name of the site of ``host``, or an empty string if it is part of a known site."""
+    options = list(host.names or names)
+    if not names or (_has_application(host) and binding.port not in _WEB_PORTS):
+        options.append(f"{(*names, proxy)[0]}:{binding.port}")
+    if not names and binding.host and _has_application(host):
+        options.append(str(Address(binding.host, binding.port)))
+    return next((it for it in options if it not in taken), "")
 
 
 def _has(host: VirtualHost, kind: RouteKind) -> bool:
@@ -79,9 +127,15 @@ def _is_alias(host: VirtualHost, taken: dict[str, VirtualHost]) -> bool:
     return _redirects(host) and all(it in taken or f"www.{it}" in taken for it in bare)
 
 
-def _rank(host: VirtualHost) -> tuple[bool, bool, bool]:
+def _rank(host: VirtualHost) -> tuple[bool, ...]:
     is_public = any(it.port in _WEB_PORTS for it in host.bindings)
-    return _redirects(host), not is_public, not any(it.is_tls for it in host.bindings)
+    is_placeholder = not (host.names or _has_application(host))
+    return (
+        _redirects(host),
+        is_placeholder,
+        not is_public,
+        not any(it.is_tls for it in host.bindings),
+    )
 
 
 def _address(binding: Binding, listening: set[Address], proxy: ServiceReading) -> Address | None:
@@ -101,23 +155,36 @@ def _address(binding: Binding, listening: set[Address], proxy: ServiceReading) -
 def _routes(
     host: VirtualHost, callees_at: Callable[[Address], tuple[str, ...]]
 ) -> tuple[Route, ...]:
-    first = sorted(
-        host.locations, key=lambda it: (it.path != "/", not it.upstreams, not _is_embedded(it))
-    )[:MAX_ROUTES]
-    return tuple(
-        Route(
-            **asdict(it),
-            callees=tuple(dict.fromkeys(name for to in it.upstreams for name in callees_at(to))),
-        )
-        for it in first
+    return _bounded(
+        [
+            Route(
+                **asdict(it),
+                callees=tuple(
+                    dict.fromkeys(name for to in it.upstreams for name in callees_at(to))
+                ),
+            )
+            for it in sorted(host.locations, key=lambda it: it.path != "/")
+        ]
     )
+
+
+def _bounded(routes: Sequence[Route]) -> tuple[Route, ...]:
+    """Keep the main routes, every restriction and a route to each backend, in their order."""
+    ranked = sorted(routes, key=lambda it: (it.path != "/", not it.upstreams, not it.is_embedded))
+    kept = {*ranked[:MAX_ROUTES], *{it.upstreams: it for it in reversed(ranked)}.values()}
+    found = [it for it in routes if it in kept or it.is_restricted]
+    rest = [Route(**asdict(UNREAD_PATHS))] if found[MAX_LOCATIONS:] else []
+    return (*found[:MAX_LOCATIONS], *rest)
 
 
 def outermost(sites: Sequence[Site]) -> Iterable[Site]:
     """Return ``sites``, with each one that is behind another site's proxy merged into that site."""
     inner = {name for it in sites for name in it.callees if name != it.proxy}
     repeated = {
-        (it.proxy, name): it for it in sites if it.proxy in inner for name in it.host_names or ("",)
+        (it.proxy, name): it
+        for it in sites
+        if it.proxy in inner
+        for name in (*it.host_names, *it.name_patterns, *[""] * (not _has_full_name(it)))
     }
     found: dict[str, Site] = {}
     # If the link between two proxies is broken, visitors still arrive at the standard port.
@@ -133,11 +200,16 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
             if it
             for route in it.routes
             if route.callees
+            or route.is_restricted
             or (route.is_embedded and route.path.startswith("/") and route.path != "/")
         )
-        if site.host_names or site.proxy not in inner:
-            found.setdefault(site.name, replace(site, routes=(*site.routes, *further)[:MAX_ROUTES]))
+        if _has_full_name(site) or site.proxy not in inner:
+            found.setdefault(site.name, replace(site, routes=_bounded((*site.routes, *further))))
     return found.values()
+
+
+def _has_full_name(site: Site) -> bool:
+    return bool(host_names(site.host_names) or site.name_patterns)
 
 
 def _has_web_port(site: Site) -> bool:

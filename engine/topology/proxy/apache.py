@@ -8,6 +8,8 @@ import posixpath
 import re
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from engine.topology.proxy.apache_routes import ApacheRoutes
 from engine.topology.proxy.directives import ConfigSource, Directive, HoldsFiles, require_depth
 from engine.topology.proxy.model import (
@@ -16,9 +18,9 @@ from engine.topology.proxy.model import (
     ProxyConfig,
     VirtualHost,
     binding_of,
-    host_names,
     root_paths,
     tls_paths,
+    with_names,
 )
 
 MAX_VARIABLE_CHARS, MAX_VARIABLES_PER_LINE = 256, 8
@@ -27,7 +29,14 @@ _VARIABLE = re.compile(r"\$\{(\w+)\}")
 _FIELD = re.compile(r"%[<>!\d,]*(?:\{([^}]{0,100})\})?[<>]?(\^\w\w|[A-Za-z%])")
 _CONDITIONS = frozenset({"<ifmodule", "<ifdefine", "<ifversion", "<iffile"})
 _BUILT_IN = frozenset({"core", "so", "watchdog", "http", "log_config", "logio", "version", "unixd"})
-_INHERITED = ("customlog", "errorlog", "sslcertificatefile", "remoteipproxyprotocol", "sslengine")
+_INHERITED = (
+    "customlog",
+    "errorlog",
+    "sslcertificatefile",
+    "remoteipproxyprotocol",
+    "sslengine",
+    "sslverifyclient",
+)
 _FIELDS = {
     "h": "${remote_addr}", "a": "${remote_addr}", "t": "[${time_local}]", "r": "${request}",
     "s": "${status}", "m": "${request_method}", "U": "${uri}", "v": "${server_name}",
@@ -67,21 +76,32 @@ def _hosts(root: Directive, server_root: str, holds: HoldsFiles) -> Iterator[Vir
         words = (
             it for key in ("servername", "serveralias") for each in host.values(key) for it in each
         )
-        names = host_names(it.rpartition("://")[2].partition(":")[0] for it in words)
+        named = with_names(
+            VirtualHost(),
+            (it.rpartition("://")[2].partition(":")[0].replace("?", "*") for it in words),
+        )
+        front = (it for it in host.blocks("<location") if it.arguments == ["/"])
+        levels = own["sslverifyclient"] + [
+            it for each in front for it in each.values("sslverifyclient")
+        ]
+        verifies = any(it[0].lower() == "require" for it in levels[-1:])
         is_tls, is_proxied = (
             any(it[0].lower() == "on" for it in own[key])
             for key in ("sslengine", "remoteipproxyprotocol")
         )
         certificates = own["sslcertificatefile"] if is_tls else host.values("sslcertificatefile")
-        yield VirtualHost(
-            names=names,
-            bindings=tuple(Binding(it.host, it.port, is_tls, is_proxied) for it in addresses),
+        yield replace(
+            named,
+            bindings=tuple(
+                Binding(it.host, it.port, is_tls, is_proxied, is_tls and verifies)
+                for it in addresses
+            ),
             access_logs=tuple(
                 AccessLog(it[0], _log_format(formats.get(it[1], it[1])))
                 for it in own["customlog"]
                 if len(it) > 1
             ),
-            locations=routes.locations(host, names, is_tls=is_tls),
+            locations=routes.locations(host, named.names, is_tls=is_tls),
             error_logs=tuple(
                 posixpath.join(server_root, it[0])
                 for it in own["errorlog"][-1:]

@@ -89,7 +89,7 @@ def with_scripts(
                 # Apache itself answers a directory's path without the slash.
                 is_file = re.fullmatch(_PHP_FILES, place.directory)
                 path = place.path if is_file else place.path.rstrip("/") + "/"
-                found[place.path] = replace(route, path=path, directory=place.directory)
+                found[place.path] = replace(route, path=path, directory=place.directory, pattern="")
             elif route.path not in found:
                 path = scoped_pattern(route.path, place.path)
                 found.setdefault(path, replace(route, path=path))

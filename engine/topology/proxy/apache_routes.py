@@ -7,6 +7,10 @@ from enum import IntEnum
 from itertools import islice
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from engine.topology.patterns import glob_pattern
+from engine.topology.proxy.apache_access import ApacheAccess
 from engine.topology.proxy.apache_applications import (
     ScriptHandler,
     is_passenger_root,
@@ -15,10 +19,19 @@ from engine.topology.proxy.apache_applications import (
     with_scripts,
 )
 from engine.topology.proxy.directives import Directive, HoldsFiles
-from engine.topology.proxy.model import MAX_LOCATIONS, Address, Location, RouteKind, addresses_of
+from engine.topology.proxy.model import (
+    MAX_LOCATIONS,
+    Location,
+    RouteKind,
+    addresses_of,
+    protocol_of,
+    target_path,
+)
 
 _PREFIX_PATTERN = re.compile(r"\^?\(?(?:/\?|(/[\w/-]*))?(?:\(?\.[*+]\)?\$?)?")
 _PATH_REFERENCE = re.compile(r"(?:\$\d|%\{REQUEST_URI\}).*")
+_NO_PATH = "^$"
+"""The pattern of a rule that no ordinary request meets, such as one for WebSockets."""
 _OTHER_SECTIONS = frozenset({"<virtualhost", "<macro", "<proxy"})
 _MOD_PHP = re.compile(r"application/x-httpd-php[\d.]*|php[\d.]*-script")
 
@@ -36,6 +49,7 @@ class _Rule(NamedTuple):
     target: str = ""
     directory: str = ""
     is_server_wide: bool = False
+    pattern: str = ""
 
 
 class ApacheRoutes:
@@ -49,6 +63,7 @@ class ApacheRoutes:
         self._has_passenger = bool(root.value("passengerroot"))
         self._passenger_mounts = dict(islice(passenger_mounts(root), MAX_LOCATIONS))
         self._balancers = _balancers(root)
+        self._access = ApacheAccess(root, _path_of)
         self._directory = root.value("documentroot")
         self._rewrite_options = root.value("rewriteoptions").lower()
         self._rewrites = list(islice(_rewrites(root, (), is_tls=True), MAX_LOCATIONS))
@@ -60,6 +75,7 @@ class ApacheRoutes:
         directory = host.value("documentroot") or self._directory
         balancers = ChainMap(_balancers(host), self._balancers)
         found: dict[str, Location] = {}
+        access = self._access if host is self._root else ApacheAccess(host, _path_of, self._access)
         taken: tuple[str, ...] = ()
         excluded: tuple[str, ...] = ()
         handlers, inherited = list[ScriptHandler](), set[str]()
@@ -73,7 +89,9 @@ class ApacheRoutes:
             ):
                 if rule.is_server_wide and rule.path not in found:
                     inherited.add(rule.path)
-                found.setdefault(rule.path, self._mapped(rule, balancers))
+                found.setdefault(
+                    rule.path, access.at_target(self._mapped(rule, balancers), rule.target)
+                )
                 taken += (rule.path,)
         if "/" not in taken:
             found["/"] = Location("/", RouteKind.FILES, directory=directory)
@@ -88,9 +106,20 @@ class ApacheRoutes:
             has_document_root="/" not in taken,
         )
         rest = (it for it in dict.fromkeys(excluded) if it not in found)
-        return (*routes, *(Location(it, RouteKind.FILES, directory=directory) for it in rest))
+        if all(
+            it.pattern or it.path.startswith("/") for it in found.values()
+        ):  # A handler gets no proxied request.
+            routes = [
+                replace(
+                    it, skips_patterns=bool(it.upstreams and not it.directory and it.path in found)
+                )
+                for it in routes
+            ]
+        return access.applied_to(
+            [*routes, *(Location(it, RouteKind.FILES, directory=directory) for it in rest)]
+        )
 
-    def _mapped(self, rule: _Rule, balancers: Mapping[str, tuple[Address, ...]]) -> Location:
+    def _mapped(self, rule: _Rule, balancers: Mapping[str, Directive]) -> Location:
         is_program = rule.kind is RouteKind.RESPONSE and rule.directory and rule.path != "/"
         if is_program and not may_be_cgi_application(rule.directory, self._holds):
             rule = rule._replace(directory="")
@@ -126,11 +155,11 @@ class ApacheRoutes:
         return rules
 
 
-def _balancers(host: Directive) -> dict[str, tuple[Address, ...]]:
+def _balancers(host: Directive) -> dict[str, Directive]:
     return {
-        _origin("".join(group.arguments[:1])): addresses_of(it[0] for it in members)
-        for group in host.blocks("<proxy")
-        if (members := group.values("balancermember"))
+        _origin("".join(it.arguments[:1])): it
+        for it in host.blocks("<proxy")
+        if it.values("balancermember")
     }
 
 
@@ -138,10 +167,23 @@ def _origin(url: str) -> str:
     return "/".join(url.lower().split("/")[:3])
 
 
-def _location(rule: _Rule, balancers: Mapping[str, tuple[Address, ...]]) -> Location:
+def _location(rule: _Rule, balancers: Mapping[str, Directive]) -> Location:
     target = _PATH_REFERENCE.sub("", rule.target)
-    servers = balancers.get(_origin(target)) or addresses_of([target])
-    return Location(rule.path, rule.kind, servers, rule.directory)
+    group = balancers.get(_origin(target))
+    members = group.values("balancermember") if group else [[target]]
+    options = dict(it.partition("=")[::2] for it in members[0][1:])
+    base = target_path(members[0][0]).rstrip("/") if group else ""
+    protocol = protocol_of(members[0][0], "")
+    return Location(
+        rule.path,
+        rule.kind,
+        addresses_of(it[0] for it in members),
+        rule.directory,
+        protocol=protocol,
+        upstream_path="" if protocol == "fastcgi" else base + target_path(target),
+        health_path=f"{base}/{options['hcuri'].lstrip('/')}" if "hcuri" in options else "",
+        pattern=rule.pattern,
+    )
 
 
 def _path_of(pattern: str) -> str:
@@ -158,7 +200,11 @@ def _rules(block: Directive, path: str, directory: str) -> Iterator[_Rule]:
         if it.name == "<directory":
             yield from _rules(it, "", last)
         elif it.name.startswith("<files"):
-            yield from _rules(it, f"~ {last}", directory)
+            is_glob = it.name == "<files" and it.arguments[0] != "~"
+            pattern = f"/{glob_pattern(last)}$" if is_glob else re.sub(r"^\^", "/", last)
+            yield from (
+                each._replace(pattern=pattern) for each in _rules(it, f"~ {last}", directory)
+            )
         elif it.name.startswith("<location"):
             is_pattern = it.name.endswith("match") or it.arguments[0] == "~"
             yield from _rules(it, _path_of(last) if is_pattern else last, directory)
@@ -169,10 +215,20 @@ def _rules(block: Directive, path: str, directory: str) -> Iterator[_Rule]:
         elif it.name in ("sethandler", "addhandler"):
             handler, *suffixes = it.arguments
             shown = path or f"~ {' '.join(suffixes) or directory}"
+            pattern = "" if path else "|".join(f"{re.escape(each)}$" for each in suffixes)
             if _MOD_PHP.fullmatch(handler):
-                yield _Rule(_Phase.HANDLER, shown, RouteKind.RESPONSE, directory=directory)
+                yield _Rule(
+                    _Phase.HANDLER, shown, RouteKind.RESPONSE, directory=directory, pattern=pattern
+                )
             elif handler.startswith("proxy:"):
-                yield _Rule(_Phase.HANDLER, shown, RouteKind.UPSTREAM, handler[6:], directory)
+                yield _Rule(
+                    _Phase.HANDLER,
+                    shown,
+                    RouteKind.UPSTREAM,
+                    handler[6:],
+                    directory,
+                    pattern=pattern,
+                )
         elif not directory and (rule := _mapping(it, path)):
             yield rule
 
@@ -212,7 +268,13 @@ def _rewrites(host: Directive, names: tuple[str, ...], *, is_tls: bool) -> Itera
             is_usual = all(_usually_holds(each, names, is_tls=is_tls) for each in conditions)
             if flags & {"p", "proxy"}:
                 path = _path_of(pattern) if is_usual else f"~ {pattern}"
-                yield _Rule(_Phase.REWRITE, path, RouteKind.UPSTREAM, target)
+                yield _Rule(
+                    _Phase.REWRITE,
+                    path,
+                    RouteKind.UPSTREAM,
+                    target,
+                    pattern="" if is_usual else _NO_PATH,
+                )
             elif is_usual and (flags & {"r", "redirect"} or target.startswith("https://")):
                 yield _Rule(_Phase.REWRITE, _path_of(pattern), RouteKind.REDIRECT)
             conditions = []

@@ -8,10 +8,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.topology.patterns import glob_pattern
 from engine.topology.proxy.caddyfile import Caddyfile
 from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document
-from engine.topology.proxy.host_rules import HostRule, hosts_of, most_specific_first
+from engine.topology.proxy.guards import Guard
+from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
 from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
@@ -22,10 +24,13 @@ from engine.topology.proxy.model import (
     VirtualHost,
     addresses_of,
     binding_of,
-    host_names,
+    protocol_of,
     root_paths,
+    target_path,
     tls_paths,
+    with_names,
 )
+from engine.topology.routing import matches_name
 
 _HANDLERS = {
     "redir": RouteKind.REDIRECT, "handle": None, "handle_path": None, "route": None,
@@ -34,6 +39,8 @@ _HANDLERS = {
     "file_server": RouteKind.FILES,
 }  # fmt: skip
 """In the order in which Caddy applies them."""
+_LOGINS = ("basicauth", "basic_auth", "forward_auth", "authorize", "authentication")
+_CLIENT = re.compile(r"remote_ip|client_ip|remote[._]host")
 _SITE = re.compile(r"(?:(https?)://)?(\[[^\]]*\]|[^:/]*)(?::(\d{1,5}))?(?:/.*)?")
 
 
@@ -43,26 +50,126 @@ class _Match(NamedTuple):
     hosts: tuple[str, ...] = ()
     paths: tuple[str, ...] = ("/",)
     directory: str = ""
+    condition: str = ""
+    """What else the requests have in common, as the start of a location's path."""
+    is_listed: bool | None = None
+    """Whether the clients are those on a list of addresses, or all others. None without a list."""
+    stripped: str = ""
+    """The prefix that has been removed from the path."""
+    rewritten: str = ""
 
     def narrow(self, matcher: Directive) -> "_Match":
-        own = [_path(it) for it in matcher.words("path")[:MAX_LOCATIONS]]
-        paths = own if own and own != ["/"] else list(self.paths)
-        if other := sorted({it.name for it in matcher.children} - {"host", "path", "{"}):
-            paths = [f"if {other[0]} {it}" for it in paths]
-        return _Match(tuple(matcher.words("host")) or self.hosts, tuple(paths), self.directory)
-
-    def rules(self, kind: RouteKind, targets: Iterable[str], directory: str) -> list[HostRule]:
-        servers = addresses_of(
-            re.sub(r"^unix(?:\+h2c)?/", "unix:", it).removeprefix("tcp/") for it in targets
+        own = [
+            _path(self.stripped + it)
+            for it in matcher.words("path")[:MAX_LOCATIONS]
+            if it not in ("*", "/*")
+        ]
+        expressions = (
+            it.value("pattern") or "".join(it.arguments[-1:])
+            for it in matcher.blocks("path_regexp")
         )
-        directory = "" if "{" in directory else directory
-        return [HostRule(self.hosts, Location(it, kind, servers, directory)) for it in self.paths]
+        own = own or ["~ " + it.replace("^/", f"^{self.stripped}/") for it in expressions]
+        other = sorted({it.name for it in matcher.children} - {"host", "path", "path_regexp", "{"})
+        is_listed = self.is_listed
+        for it in matcher.children:
+            text = " ".join(
+                word for each in (it, *it.descendants()) for word in (each.name, *each.arguments)
+            )
+            if _CLIENT.search(text):
+                is_listed = it.name != "not" and "!" not in text
+        return self._replace(
+            hosts=tuple(matcher.words("host")) or self.hosts,
+            paths=tuple(own) or self.paths,
+            condition=f"if {re.sub(r'[^a-z_].*', '', other[0]) or 'expression'} "
+            if other
+            else self.condition,
+            is_listed=is_listed,
+        )
+
+    def rules(self, served: Location, status: str = "") -> Iterator[HostRule | HostGuard]:
+        """Yield ``served`` for each path. ``status`` is that of a fixed response."""
+        admits = served.kind in (RouteKind.UPSTREAM, RouteKind.FILES)
+        refuses_all = self.is_listed is None and not self.condition and status in ("403", "abort")
+        for it in self.paths:
+            rest = it.removeprefix("= ").removeprefix(self.stripped) if self.stripped else ""
+            rest = rest if rest.startswith("/") or not self.stripped else "/"
+            location = replace(
+                served,
+                path=self.condition + it,
+                directory="" if "{" in served.directory else served.directory,
+                upstream_path=(served.upstream_path or self.rewritten or rest)
+                if served.upstreams
+                else "",
+                is_restricted=refuses_all,
+            )
+            yield HostRule(self.hosts, location)
+            if self.is_listed is admits:
+                yield HostGuard(self.hosts, Guard(it, is_restricted=True))
+
+    def guards(self, handler: str) -> Iterator[HostGuard]:
+        """Yield the rules of a handler that authenticates or caches."""
+        for it in self.paths:
+            if handler == "cache":
+                yield HostGuard(self.hosts, Guard(it, is_cached=True))
+            else:
+                yield HostGuard(
+                    self.hosts, Guard(it, self.is_listed is False or None, needs_login=True)
+                )
 
 
 def _path(pattern: str) -> str:
     if "*" in pattern[:-1]:
-        return f"~ {pattern}"
+        return f"~ ^{glob_pattern(pattern)}$".replace("^.*", "")
     return (pattern[:-1] or "/") if pattern.endswith("*") else f"= {pattern}"
+
+
+def _proxied(handler: Directive, targets: list[str], directory: str) -> Location:
+    """Return what a reverse proxy does, which a Caddyfile and JSON state with similar words."""
+    transport, active = handler.at("transport"), handler.at("health_checks", "active")
+    first = "".join(targets[:1])
+    if handler.name == "php_fastcgi" or "fastcgi" in (
+        handler.value("transport"),
+        transport.value("protocol"),
+    ):
+        protocol = "fastcgi"
+    elif any(it.name.startswith("tls") for it in transport.children):
+        protocol = "https"
+    else:
+        is_h2c = "h2c" in transport.words("versions") or first.startswith("unix+h2c")
+        protocol = "h2c" if is_h2c else protocol_of(first)
+    check = {
+        it: handler.value(f"health_{it}") or active.value(it)
+        for it in ("uri", "path", "port", "method")
+    }
+    is_plain = not check["port"] and check["method"] in ("", "GET", "HEAD")
+    return Location(
+        "/",
+        RouteKind.UPSTREAM,
+        addresses_of(
+            re.sub(r"^unix(?:\+h2c)?/", "unix:", it).removeprefix("tcp/") for it in targets
+        ),
+        directory if protocol == "fastcgi" else "",
+        protocol=protocol,
+        upstream_path=target_path(handler.value("rewrite") or handler.at("rewrite").value("uri")),
+        health_path=(check["uri"] or check["path"]) if is_plain else "",
+    )
+
+
+def _separated(found: Iterable[HostRule | HostGuard]) -> tuple[list[HostRule], list[HostGuard]]:
+    both = list(found)
+    return [it for it in both if isinstance(it, HostRule)], [
+        it for it in both if isinstance(it, HostGuard)
+    ]
+
+
+def _with_verification(host: VirtualHost, settings: Directive) -> VirtualHost:
+    """Mark the TLS bindings of ``host`` if ``settings`` require a client certificate."""
+    if not settings.children or settings.value("mode") in ("request", "verify_if_given"):
+        return host
+    return replace(
+        host,
+        bindings=tuple(replace(it, needs_client_certificate=it.is_tls) for it in host.bindings),
+    )
 
 
 def parse(source: ConfigSource) -> ProxyConfig:
@@ -155,19 +262,19 @@ def _site_hosts(site: Directive, options: Directive) -> Iterator[VirtualHost]:
                 and bool(scheme or name or port == https or site.blocks("tls"))
             )
             by_port.setdefault((port, is_tls), []).append(name)
-    rules = most_specific_first(_site_rules(site, _Match(), ChainMap()))
+    rules, guards = _separated(_site_rules(site, _Match(), ChainMap()))
     addresses = site.words("bind") or options.words("default_bind") or ["*"]
     for (port, is_tls), names in by_port.items():
         # Caddy's wrapper for the PROXY protocol also accepts connections without a header.
         bindings = (binding_of(f"{it}:{port}", is_tls=is_tls) for it in addresses if "/" not in it)
         shared = VirtualHost(
-            names=host_names(names),
             bindings=tuple(filter(None, bindings)),
             access_logs=tuple(AccessLog(it, "") for it in _log_files(site)),
             error_logs=_log_files(options),
             certificates=tuple(it[0] for it in site.values("tls") if len(it) == 2),
         )
-        yield from hosts_of(shared, rules)
+        shared = _with_verification(with_names(shared, names), site.at("tls", "client_auth"))
+        yield from hosts_of(shared, most_specific_first(rules), guards)
 
 
 def _log_files(block: Directive) -> tuple[str, ...]:
@@ -177,27 +284,33 @@ def _log_files(block: Directive) -> tuple[str, ...]:
 
 def _site_rules(
     block: Directive, outer: _Match, named: ChainMap[str, Directive]
-) -> Iterator[HostRule]:
+) -> Iterator[HostRule | HostGuard]:
     named = named.new_child({it.name: it for it in block.children if it.name.startswith("@")})
     roots = [it[-1] for it in block.values("root") if it[:-1] in ([], ["*"])]
     outer = outer._replace(directory=roots[0]) if roots else outer
+    for it in block.children:
+        if it.name in (*_LOGINS, "cache"):
+            yield from _split_matcher(it, outer, named)[0].guards(it.name)
+        elif it.name == "rewrite" and it.arguments[:-1] in ([], ["*"]):
+            outer = outer._replace(rewritten=target_path("".join(it.arguments[-1:])))
+        elif it.name == "uri" and it.arguments[:-1] == ["strip_prefix"]:
+            outer = outer._replace(stripped=outer.stripped + it.arguments[-1].rstrip("/"))
     handlers = [it for it in block.children if it.name in _HANDLERS]
     if block.name != "route":
         handlers.sort(key=lambda it: list(_HANDLERS).index(it.name))
     for it in handlers:
         match, words = _split_matcher(it, outer, named)
         if (kind := _HANDLERS[it.name]) is None:
-            prefix = match.paths[0].rstrip("/") if it.name == "handle_path" else ""
-            for hosts, inner in _site_rules(
-                it, match._replace(paths=("/",)) if prefix else match, named
-            ):
-                yield HostRule(hosts, replace(inner, path=inner.path.replace("/", f"{prefix}/", 1)))
-        else:
-            targets = words + it.words("to") if kind is RouteKind.UPSTREAM else []
-            has_files = it.name in ("file_server", "php_fastcgi")
+            if it.name == "handle_path":
+                match = match._replace(stripped=match.paths[0].removeprefix("= ").rstrip("/"))
+            yield from _site_rules(it, match, named)
+        elif kind is RouteKind.UPSTREAM:
             yield from match.rules(
-                kind, targets, (it.value("root") or match.directory) if has_files else ""
+                _proxied(it, words + it.words("to"), it.value("root") or match.directory)
             )
+        else:
+            directory = (it.value("root") or match.directory) if kind is RouteKind.FILES else ""
+            yield from match.rules(Location("/", kind, directory=directory), (it.name, *words)[-1])
 
 
 def _split_matcher(
@@ -205,7 +318,9 @@ def _split_matcher(
 ) -> tuple[_Match, list[str]]:
     first, *rest = handler.arguments or [""]
     if matcher := named.get(first):
-        inline = [Directive(it, matcher.arguments[1:], []) for it in matcher.arguments[:1]]
+        inline = [
+            Directive(it, matcher.arguments[1:], matcher.children) for it in matcher.arguments[:1]
+        ]
         return outer.narrow(Directive("", [], inline or matcher.children)), rest
     if first.startswith(("/", "*")) and (rest or handler.name != "redir"):
         return outer.narrow(Directive("", [], [Directive("path", [first], [])])), rest
@@ -214,7 +329,7 @@ def _split_matcher(
 
 def _json_hosts(server: Directive, root: Directive) -> Iterator[VirtualHost]:
     http, automatic = root.at("apps", "http"), server.at("automatic_https")
-    rules = list(_json_rules(server, _Match()))
+    rules, guards = _separated(_json_rules(server, _Match()))
     managed = {it for each in server.blocks("routes") for it in each.at("match").words("host")} - {
         *automatic.words("skip")
     }
@@ -249,8 +364,14 @@ def _json_hosts(server: Directive, root: Directive) -> Iterator[VirtualHost]:
     default = server.at("logs").value("default_logger_name")
     skipped = {it.partition(":")[0] for it in server.at("logs").words("skip_hosts")}
     has_log = bool(server.blocks("logs"))
-    for host in hosts_of(shared, rules):
-        name = "".join(host.names[:1])
+    for found in hosts_of(shared, rules, guards):
+        name = "".join(found.names[:1])
+        policies = (
+            it.at("client_authentication")
+            for it in server.blocks("tls_connection_policies")
+            if any(matches_name(each, name) for each in it.at("match").words("sni") or ["*"])
+        )
+        host = _with_verification(found, next(policies, Directive("", [], [])))
         path = files.get(f"http.log.access.{loggers.get(name, default)}") or files.get(
             "http.log.access"
         )
@@ -261,27 +382,29 @@ def _json_hosts(server: Directive, root: Directive) -> Iterator[VirtualHost]:
         )
 
 
-def _json_rules(parent: Directive, outer: _Match) -> Iterator[HostRule]:
+def _json_rules(parent: Directive, outer: _Match) -> Iterator[HostRule | HostGuard]:
     for route in parent.blocks("routes"):
         match = outer.narrow(route.at("match"))
         for it in route.blocks("handle"):
             name, directory = it.value("handler"), it.value("root") or match.directory
             if name == "subroute":
                 yield from _json_rules(it, match)
-            elif name == "vars":
-                match = match._replace(directory=directory)
+            elif name in ("vars", "rewrite"):
+                match = match._replace(
+                    directory=directory,
+                    stripped=match.stripped + it.value("strip_path_prefix").rstrip("/"),
+                    rewritten=target_path(it.value("uri")) or match.rewritten,
+                )
                 outer = outer if route.blocks("match") else match
+            elif name in (*_LOGINS, "cache") or (
+                it.blocks("handle_response") and it.blocks("rewrite")
+            ):
+                yield from match.guards(name)  # The last form is what forward_auth expands to.
             elif name == "reverse_proxy":
-                is_php = it.at("transport").value("protocol") == "fastcgi"
-                yield from match.rules(
-                    RouteKind.UPSTREAM,
-                    it.at("upstreams").words("dial"),
-                    directory if is_php else "",
-                )
+                yield from match.rules(_proxied(it, it.at("upstreams").words("dial"), directory))
             elif name == "file_server":
-                yield from match.rules(RouteKind.FILES, (), directory)
+                yield from match.rules(Location("/", RouteKind.FILES, directory=directory))
             elif name in ("static_response", "error"):
-                is_redirect = it.value("status_code").startswith("30")
-                yield from match.rules(
-                    RouteKind.REDIRECT if is_redirect else RouteKind.RESPONSE, (), ""
-                )
+                status = "abort" if it.blocks("abort") else it.value("status_code")
+                kind = RouteKind.REDIRECT if status.startswith("30") else RouteKind.RESPONSE
+                yield from match.rules(Location("/", kind), status)

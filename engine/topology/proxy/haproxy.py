@@ -7,10 +7,15 @@ import posixpath
 import re
 from collections.abc import Iterator, Mapping
 from itertools import count, pairwise
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from engine.topology.proxy.directives import ConfigSource, Directive, require_count
-from engine.topology.proxy.host_rules import HostRule, hosts_of
+from engine.topology.proxy.guards import Guard
+from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of
 from engine.topology.proxy.model import (
+    MAX_LOCATIONS,
     Address,
     Binding,
     Location,
@@ -19,6 +24,7 @@ from engine.topology.proxy.model import (
     VirtualHost,
     addresses_of,
     binding_of,
+    host_names,
     tls_paths,
 )
 
@@ -29,8 +35,29 @@ _SECTIONS = frozenset({
 })  # fmt: skip
 _WORD = re.compile(r"""#.*|(?:"[^"]*+"?|'[^']*+'?|\\.|[^\s#])++""")
 _VARIABLE = re.compile(r"\$\{(\w+)(?:-([^{}]*))?\}|\$(\w+)")
-_HOST = re.compile(r"(?i)(?:req\.)?hdr(?:_dom|_str|_end|_beg)?\(host\)|ssl_fc_sni|var\(\w+\.host\)")
+_HOST = re.compile(
+    r"(?i)(?:req\.)?hdr(?:_dom|_str|_end|_beg|_sub|_reg)?\(host\)|ssl_fc_sni|var\(\w+\.host\)"
+)
 _MAP = re.compile(r"map(?:_str|_dom)?\(([^,()]+)(?:,([^()]+))?\)")
+_CLIENT = re.compile(r"(?i)src(?:,.*)?|(?:req\.)?hdr(?:_ip\(.*|\(x-forwarded-for.*)")
+_PATH = re.compile(r"(?:path|url)(?:_(?:beg|end|sub|dir|reg))?(?:,.*)?")
+_REFUSALS = ("deny", "reject", "tarpit", "silent-drop")
+
+
+class _Condition(NamedTuple):
+    """One alternative of a rule's condition."""
+
+    hosts: tuple[str, ...]
+    path: str
+    is_plain: bool
+    """Whether it tests only the host name and the path."""
+    is_listed: bool | None
+    """Whether it holds for the clients on a list of addresses, or for all others. None without a list."""
+
+
+class _Backend(NamedTuple):
+    section: Directive
+    location: Location
 
 
 def parse(source: ConfigSource) -> ProxyConfig:
@@ -40,29 +67,25 @@ def parse(source: ConfigSource) -> ProxyConfig:
         Malformed: The configuration exceeds a limit.
     """
     root = _sections(source)
+    sections = list(_with_defaults(root))
     backends = {
-        "".join(it.arguments[:1]): _servers(it)
-        for it in root.children
+        "".join(it.arguments[:1]): _Backend(it, _served_by(it))
+        for it in sections
         if it.name in ("backend", "listen")
     }
     base = posixpath.join(source.directory, root.at("global").value("crt-base"))
-    hosts, tcp, defaults = list[VirtualHost](), list[Address](), dict[str, list[Directive]]()
-    counter = count()
-    for section in root.children:
-        parent = dict(pairwise(section.arguments)).get("from", "")
-        inherited = defaults.get(parent, []) if parent or section.name != "defaults" else []
-        whole = section._replace(children=inherited + section.children)
-        if section.name == "defaults":
-            kept = whole.blocks("mode")[-1:] + whole.blocks("default_backend")[-1:]
-            defaults[""] = defaults["".join(section.arguments[:1])] = kept
-        elif section.name in ("frontend", "listen"):
-            frontend = _Frontend(whole, backends, source, counter)
-            if whole.value("mode") == "http":
-                hosts += frontend.hosts(base)
-            else:
-                tcp += (
-                    it for rule in frontend.rules(is_tls=False) for it in rule.location.upstreams
-                )
+    hosts, tcp, counter = list[VirtualHost](), list[Address](), count()
+    for section in (it for it in sections if it.name in ("frontend", "listen")):
+        frontend = _Frontend(section, backends, source, counter)
+        if section.value("mode") == "http":
+            hosts += frontend.hosts(base)
+        else:
+            tcp += (
+                it
+                for _, name in frontend.choices(is_tls=False)
+                if name in backends
+                for it in backends[name].location.upstreams
+            )
     sockets = (it[1:] for it in root.at("global").values("stats") if it[:1] == ["socket"])
     admin = (it[0].removeprefix("unix@") for it in sockets if ("level", "admin") in pairwise(it))
     return ProxyConfig(
@@ -78,6 +101,80 @@ def parse(source: ConfigSource) -> ProxyConfig:
         ),
         tls_files=tls_paths(base, root.all_words(), (it for at in hosts for it in at.certificates)),
     )
+
+
+def _with_defaults(root: Directive) -> Iterator[Directive]:
+    """Yield each section with the directives that it inherits."""
+    defaults: dict[str, list[Directive]] = {}
+    for section in root.children:
+        parent = dict(pairwise(section.arguments)).get("from", "")
+        inherited = defaults.get(parent, []) if parent or section.name != "defaults" else []
+        whole = section._replace(children=inherited + section.children)
+        if section.name == "defaults":
+            defaults[""] = defaults["".join(section.arguments[:1])] = whole.children[
+                -MAX_LOCATIONS:
+            ]
+        else:
+            yield whole
+
+
+def _served_by(backend: Directive) -> Location:
+    if not (servers := _servers(backend)):
+        return Location("/", RouteKind.RESPONSE)
+    options = [
+        it for key in ("default-server", "server", "server-template") for it in backend.words(key)
+    ]
+    protocol = {"fcgi": "fastcgi", "h2": "h2c"}.get(
+        dict(pairwise(options)).get("proto", ""), "http"
+    )
+    method = path = ""
+    for name, *words in backend.values("option") + backend.values("http-check"):
+        if name == "httpchk":
+            method, path = words[:2] if words[1:] else ("", "".join(words))
+        elif name == "send":
+            method, path = (dict(pairwise(words)).get(it, "") for it in ("meth", "uri"))
+    is_plain = method in ("", "GET", "HEAD") and {"port", "addr"}.isdisjoint(
+        options + backend.words("http-check")
+    )
+    rewrites = (
+        it[-1]
+        for it in backend.values("http-request")
+        if it[0] in ("set-path", "set-uri", "replace-path", "replace-uri") and not it[3:]
+    )
+    has_header = any(it.startswith("send-proxy") for it in options)
+    return Location(
+        "/",
+        RouteKind.UPSTREAM,
+        servers,
+        # A server that expects the PROXY protocol rejects a plain request.
+        protocol="" if has_header else "https" if "ssl" in options else protocol,
+        upstream_path=next(rewrites, "").partition("?")[0],
+        health_path=path if is_plain and path.startswith("/") else "",
+    )
+
+
+def _method(fetch: str, words: list[str]) -> str:
+    """Return how a test compares its values, such as ``beg`` for a prefix."""
+    suffix = re.match(r"[\w.]+_(beg|end|sub|dir|dom|reg)\b", fetch)
+    return dict(pairwise(words)).get("-m") or (suffix[1] if suffix else "str")
+
+
+def _host_pattern(value: str, method: str) -> str:
+    if method == "reg":
+        return f"~{value}"
+    if method == "str" or host_names([value.partition(":")[0]]):
+        return value
+    return {"beg": f"{value}*", "end": f"*{value}"}.get(method, f"*{value}*")
+
+
+def _path_pattern(value: str, method: str) -> str:
+    forms = {
+        "str": f"= {value}",
+        "beg": value,
+        "reg": f"~ {value}",
+        "end": f"~ {re.escape(value)}$",
+    }
+    return forms.get(method, f"~ {re.escape(value)}")
 
 
 def _sections(source: ConfigSource) -> Directive:
@@ -129,7 +226,7 @@ class _Frontend:
     def __init__(
         self,
         section: Directive,
-        backends: Mapping[str, tuple[Address, ...]],
+        backends: Mapping[str, _Backend],
         source: ConfigSource,
         counter: Iterator[int],
     ) -> None:
@@ -146,7 +243,7 @@ class _Frontend:
             if bindings := tuple(it for it in self._bindings() if it.is_tls == is_tls):
                 certificates = tuple(self._certificates(certificate_base)) if is_tls else ()
                 shared = VirtualHost(bindings=bindings, certificates=certificates)
-                yield from hosts_of(shared, self.rules(is_tls=is_tls))
+                yield from hosts_of(shared, self._rules(is_tls=is_tls), self._guards(is_tls=is_tls))
 
     def _bindings(self) -> Iterator[Binding]:
         for addresses, *options in self._section.values("bind"):
@@ -156,7 +253,12 @@ class _Frontend:
                     address, is_tls="ssl" in options, has_proxy_protocol="accept-proxy" in options
                 )
                 if found and ":" in address and not it.startswith("quic"):
-                    yield found
+                    values = dict(pairwise(options))
+                    yield replace(
+                        found,
+                        needs_client_certificate=values.get("verify") == "required",
+                        is_http2_only="h2" in (values.get("proto"), values.get("alpn")),
+                    )
 
     def _certificates(self, base: str) -> Iterator[str]:
         for option, value in pairwise(self._section.words("bind")):
@@ -169,40 +271,98 @@ class _Frontend:
                     it for it in found if not it.endswith((".key", ".ocsp", ".issuer", ".sctl"))
                 )
 
-    def rules(self, *, is_tls: bool) -> Iterator[HostRule]:
+    def _actions(self) -> list[list[str]]:
         section = self._section
-        answers = section.values("http-request") + [
-            ["redirect", *it] for it in section.values("redirect")
-        ]
-        for words in (it for it in answers if it[0] in ("redirect", "return")):
+        early = [it[1:] for it in section.values("tcp-request") if it[1:]]
+        return (
+            early
+            + section.values("http-request")
+            + [["redirect", *it] for it in section.values("redirect")]
+        )
+
+    def _rules(self, *, is_tls: bool) -> Iterator[HostRule]:
+        for words in (it for it in self._actions() if it[0] in ("redirect", "return")):
             kind = RouteKind.REDIRECT if words[0] == "redirect" else RouteKind.RESPONSE
-            for hosts, path in self._matches(words, is_tls=is_tls):
-                yield HostRule(hosts, Location(path, kind))
+            yield from (
+                self._rule(it, Location("/", kind)) for it in self._matches(words, is_tls=is_tls)
+            )
+        for it, name in self.choices(is_tls=is_tls):
+            backend = self._backends.get(name)
+            yield self._rule(it, backend.location if backend else Location("/", RouteKind.UPSTREAM))
+
+    def _rule(self, condition: _Condition, served: Location) -> HostRule:
+        # The condition itself is not shown, because it may compare a secret.
+        label = "" if condition.is_plain else f"rule {next(self._counter)}: "
+        return HostRule(condition.hosts, replace(served, path=label + condition.path))
+
+    def choices(self, *, is_tls: bool) -> Iterator[tuple[_Condition, str]]:
+        """Yield each condition with the name of the backend that it selects."""
+        section, always = self._section, _Condition((), "/", is_plain=True, is_listed=None)
         for backend, *condition in section.values("use_backend"):
             if (table := _MAP.search(backend)) and _HOST.search(backend):
                 yield from (
-                    self._pass((it[0],), "/", it[-1]) for it in _lines(self._source, table[1])
+                    (always._replace(hosts=(it[0],)), it[-1])
+                    for it in _lines(self._source, table[1])
                 )
-                yield from (self._pass((), "/", it) for it in filter(None, [table[2]]))
+                yield from ((always, it) for it in filter(None, [table[2]]))
             else:
-                for hosts, path in self._matches(condition, is_tls=is_tls):
-                    yield self._pass(hosts, backend if "%[" in backend else path, backend)
+                for it in self._matches(condition, is_tls=is_tls):
+                    yield it._replace(path=backend) if "%[" in backend else it, backend
         own = "".join(section.arguments[:1]) if section.blocks("server") else ""
         if default := own or section.value("default_backend"):
-            yield self._pass((), "/", default)
+            yield always, default
 
-    def _pass(self, hosts: tuple[str, ...], path: str, backend: str) -> HostRule:
-        servers = self._backends.get(backend)
-        kind = RouteKind.RESPONSE if servers == () else RouteKind.UPSTREAM
-        return HostRule(hosts, Location(path, kind, servers or ()))
+    def _guards(self, *, is_tls: bool) -> Iterator[HostGuard]:
+        """Yield the rules of each backend for the paths that lead to it, and then the frontend's own."""
+        choices = list(self.choices(is_tls=is_tls))
+        for choice, name in reversed(choices):  # An earlier choice takes requests from a later one.
+            if choice.is_plain:
+                yield HostGuard(
+                    choice.hosts,
+                    Guard(choice.path, is_restricted=False, needs_login=False, is_cached=False),
+                )
+            if name not in self._backends or (choice.path == "/" and not choice.is_plain):
+                continue
+            backend = _Frontend(self._backends[name].section, {}, self._source, self._counter)
+            for hosts, guard in backend.own_guards(is_tls=is_tls):
+                path = choice.path if guard.path == "/" else guard.path
+                yield HostGuard(hosts or choice.hosts, guard._replace(path=path))
+        for choice, name in choices:
+            admits = name not in self._backends or bool(self._backends[name].location.upstreams)
+            if choice.is_listed is admits:
+                yield HostGuard(choice.hosts, Guard(choice.path, is_restricted=True))
+        yield from self.own_guards(is_tls=is_tls)
 
-    def _matches(self, words: list[str], *, is_tls: bool) -> Iterator[tuple[tuple[str, ...], str]]:
-        """Yield the host names and a path for each alternative of the condition in ``words``."""
+    def own_guards(self, *, is_tls: bool) -> Iterator[HostGuard]:
+        """Yield the access and cache rules of this section."""
+        has_exceptions = False
+        for action, *words in self._actions():
+            for it in self._matches(words, is_tls=is_tls):
+                has_exceptions |= action in ("allow", "accept") and bool(it.is_listed)
+                if action == "auth" or action.startswith("lua.auth"):
+                    yield HostGuard(
+                        it.hosts,
+                        Guard(
+                            it.path,
+                            has_exceptions or it.is_listed is False or None,
+                            needs_login=True,
+                        ),
+                    )
+                elif action == "cache-use":
+                    yield HostGuard(it.hosts, Guard(it.path, is_cached=True))
+                elif (action in _REFUSALS and it.is_plain) or (
+                    action in (*_REFUSALS, "redirect", "return") and it.is_listed is False
+                ):
+                    yield HostGuard(it.hosts, Guard(it.path, is_restricted=True))
+
+    def _matches(self, words: list[str], *, is_tls: bool) -> Iterator[_Condition]:
+        """Yield each alternative of the condition in ``words``, once for each of its paths."""
         start = next((at for at, it in enumerate(words) if it in ("if", "unless")), len(words))
         alternatives = re.split(r" (?:\|\||or) ", " ".join(words[start + 1 :]))
         is_inverted = "unless" in words
         for text in [" ".join(alternatives)] if is_inverted else alternatives:
             hosts, paths, is_plain = list[str](), list[str](), True
+            is_listed, is_limit = None, False
             for sign, inline, name in re.findall(r"(?:(!) ?)?(?:\{ ([^{}]*) \}|(\S+))", text):
                 is_negated = bool(sign) != is_inverted
                 tests = [
@@ -214,17 +374,22 @@ class _Frontend:
                     break
                 for fetch, *values in tests:
                     require_count(self._counter)
+                    method = _method(fetch, values)
                     if _HOST.match(fetch) and not is_negated:
-                        hosts += self._values(values) or ["~"]
-                    elif fetch in ("path", "path_beg", "url_beg") and not is_negated:
-                        mark = "" if "beg" in fetch or "beg" in values else "= "
-                        paths += (mark + it for it in self._values(values))
+                        hosts += [_host_pattern(it, method) for it in self._values(values)] or ["~"]
+                    elif _PATH.fullmatch(fetch) and not is_negated:
+                        paths += (_path_pattern(it, method) for it in self._values(values))
                     else:
                         is_plain &= fetch == "ssl_fc"
+                        is_limit |= bool(re.match(r"sc\d?_|src_", fetch))
+                        if _CLIENT.fullmatch(fetch) or fetch == "LOCALHOST":
+                            is_listed = is_listed or not is_negated
             else:
-                for path in paths or ["/"]:
-                    # The condition itself is not shown, because it may compare a secret.
-                    yield tuple(hosts), path if is_plain else f"rule {next(self._counter)}: {path}"
+                # A limit from which some addresses are exempt reserves no path for them.
+                is_listed = None if is_limit else is_listed
+                yield from (
+                    _Condition(tuple(hosts), it, is_plain, is_listed) for it in paths or ["/"]
+                )
 
     def _values(self, words: list[str]) -> list[str]:
         found: list[str] = []

@@ -5,7 +5,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.topology.proxy.model import MAX_LOCATIONS, Location, VirtualHost, host_names
+from engine.topology.proxy.guards import Guard, guarded
+from engine.topology.proxy.model import (
+    MAX_LOCATIONS,
+    UNREAD_PATHS,
+    Location,
+    VirtualHost,
+    with_names,
+)
+from engine.topology.routing import matches_name
 
 
 class HostRule(NamedTuple):
@@ -15,28 +23,51 @@ class HostRule(NamedTuple):
     location: Location
 
 
+class HostGuard(NamedTuple):
+    """An access or cache rule with the host names or patterns for which it applies."""
+
+    hosts: tuple[str, ...]
+    guard: Guard
+
+
 def most_specific_first(rules: Iterable[HostRule]) -> list[HostRule]:
     """Sort ``rules`` so that none hides a narrower one."""
     return sorted(rules, key=lambda it: (-len(it.location.path), not it.hosts))
 
 
-def hosts_of(shared: VirtualHost, rules: Iterable[HostRule]) -> Iterator[VirtualHost]:
+def hosts_of(
+    shared: VirtualHost, rules: Iterable[HostRule], guards: Iterable[HostGuard] = ()
+) -> Iterator[VirtualHost]:
     """Yield a copy of ``shared`` for each set of names with the same rules. The first rule wins."""
-    ordered, general = list(rules), list[int]()
-    own: dict[str, list[int]] = {it: [] for it in shared.names}
+    ordered: list[HostRule | HostGuard] = [*rules, *guards]
+    general = [at for at, it in enumerate(ordered) if not it.hosts]
+    own: dict[str, list[int]] = {it: [] for it in _names(shared)}
+    groups: dict[tuple[int, ...], list[str]] = {}
+    if not own and any(isinstance(ordered[it], HostRule) for it in general):
+        groups[()] = []
     for index, rule in enumerate(ordered):
-        if not rule.hosts and len(general) < MAX_LOCATIONS:
-            general.append(index)
-        for name in host_names(it.partition(":")[0] for it in rule.hosts):
+        named = with_names(
+            shared, (it if it.startswith("~") else it.partition(":")[0] for it in rule.hosts)
+        )
+        names = [*_names(named), *[""] * ("localhost" in rule.hosts)]
+        for pattern in named.name_patterns if isinstance(rule, HostGuard) else ():
+            names += (it for it in own if matches_name(pattern, it))
+        for name in dict.fromkeys(names):
             own.setdefault(name, []).append(index)
-        if "localhost" in rule.hosts:
-            own.setdefault("", []).append(index)
-    groups: dict[tuple[int, ...], list[str]] = {(): []} if general and not shared.names else {}
     for name, indexes in own.items():
-        groups.setdefault(tuple(indexes[:MAX_LOCATIONS]), []).append(name)
+        groups.setdefault(tuple(indexes), []).append(name)
     for chosen, names in groups.items():
+        applying = [ordered[it] for it in sorted((*chosen, *general[: MAX_LOCATIONS + 1]))]
         found: dict[str, Location] = {}
-        for it in (ordered[index].location for index in sorted((*chosen, *general))):
-            if "/" not in found and not it.path.startswith(tuple(found)):
-                found[it.path] = it
-        yield replace(shared, names=host_names(names), locations=tuple(found.values()))
+        for it in (it.location for it in applying[:MAX_LOCATIONS] if isinstance(it, HostRule)):
+            if "/" not in found and not it.path.startswith(
+                tuple(at for at in found if at.startswith("/"))
+            ):
+                found.setdefault(it.path, it)
+        locations = [*found.values(), *[UNREAD_PATHS] * (len(applying) > MAX_LOCATIONS)]
+        own_guards = [it.guard for it in applying if isinstance(it, HostGuard)]
+        yield replace(with_names(shared, names), locations=guarded(locations, own_guards))
+
+
+def _names(host: VirtualHost) -> tuple[str, ...]:
+    return (*host.names, *host.name_patterns, *host.address_names)

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 
 import msgspec
+from msgspec.structs import replace
 
 MAX_LOCATIONS = 256
 """The limit for the rules that are read for one virtual host."""
@@ -16,6 +17,10 @@ _PORTS = {
     "grpcs": 443, "ajp": 8009, "fcgi": 8000, "scgi": 4000, "uwsgi": 3031,
 }  # fmt: skip
 _HOST_NAME = re.compile(r"(?:[a-z\d][a-z\d-]{0,62}\.){1,8}[a-z][a-z\d-]{0,62}")
+_SITE_NAME = re.compile(r"(?:[\w-]{1,63}\.){0,16}(?!\d+$)[a-z\d][\w-]{0,62}", re.ASCII)
+_CATCH_ALL_NAMES = ("localhost", "default", "default_server")
+_PROTOCOLS = {"ws": "http", "wss": "https", "h2": "https", "fcgi": "fastcgi"}
+ALL_CLIENTS = ("all", "0.0.0.0/0")
 
 
 class Address(msgspec.Struct, frozen=True, omit_defaults=True, order=True):
@@ -70,6 +75,10 @@ class Location(msgspec.Struct, frozen=True):
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
 
 
+UNREAD_PATHS = Location("other paths", RouteKind.RESPONSE, is_restricted=True, pattern="^/.")
+"""Stands for the rules beyond the limit, any of which may be a restriction."""
+
+
 class Binding(msgspec.Struct, frozen=True):
     """An address on which a virtual host accepts connections."""
 
@@ -105,6 +114,8 @@ class VirtualHost(msgspec.Struct, frozen=True, kw_only=True):
     certificates: tuple[str, ...] = ()
     name_patterns: tuple[str, ...] = ()
     """Its wildcard names, such as ``*.example.org``, and its regular expressions, which start with ``~``."""
+    address_names: tuple[str, ...] = ()
+    """The IP addresses that it has as names."""
 
 
 class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -152,6 +163,34 @@ def pattern_scope(path: str) -> str:
 def host_names(words: Iterable[str]) -> tuple[str, ...]:
     """Return the words that are full host names, and not addresses, wildcards or patterns."""
     return tuple(dict.fromkeys(filter(_HOST_NAME.fullmatch, map(str.lower, words))))
+
+
+def with_names(host: VirtualHost, words: Iterable[str]) -> VirtualHost:
+    """Return ``host`` with the names, patterns and addresses among ``words``. Full names come first."""
+    given = dict.fromkeys(
+        it if it.startswith("~") else it.lower().removesuffix(".") for it in words
+    )
+    others = (it for it in given if _SITE_NAME.fullmatch(it) and it not in _CATCH_ALL_NAMES)
+    return replace(
+        host,
+        names=tuple(dict.fromkeys((*host_names(given), *others))),
+        name_patterns=tuple(it for it in given if it[1:] and (it[0] == "~" or "*" in it)),
+        address_names=tuple(it for it in given if re.fullmatch(r"\d+(?:\.\d+){3}", it)),
+    )
+
+
+def protocol_of(target: str, default: str = "http") -> str:
+    """Return the protocol of an upstream's URL, or ``default`` if it has no scheme."""
+    scheme, separator, _ = target.rpartition("|")[2].lower().partition("://")
+    if not separator:
+        return default
+    return _PROTOCOLS.get(scheme, scheme) if scheme in _PORTS else ""
+
+
+def target_path(target: str) -> str:
+    """Return the path in an upstream's URL, without its query."""
+    found = re.match(r"(?:\w+://(?>unix:[^:]*+:?|[^/]*+))?(/[^?]*)", target.rpartition("|")[2])
+    return found[1] if found else ""
 
 
 def binding_of(address: str, *, is_tls: bool, has_proxy_protocol: bool = False) -> Binding | None:

@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
+from msgspec.structs import replace
+
 from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
 from engine.topology.proxy.model import (
     AccessLog,
@@ -15,10 +17,11 @@ from engine.topology.proxy.model import (
     ProxyConfig,
     VirtualHost,
     binding_of,
-    host_names,
     root_paths,
     tls_paths,
+    with_names,
 )
+from engine.topology.proxy.nginx_access import NginxAccess
 from engine.topology.proxy.nginx_routes import locations, servers_at, upstream_groups
 
 COMBINED = (
@@ -72,25 +75,35 @@ def _hosts(root: Directive, http: Directive, source: ConfigSource) -> Iterator[V
     error_logs = http.values("error_log") or root.values("error_log")
     groups, directory = upstream_groups(http), http.value("root")
     error_pages = http.values("error_page")
+    http2 = {(it.host, it.port) for it in bindings if it.is_http2_only} - secure
+    access, verification = NginxAccess().enter(http), http.value("ssl_verify_client")
     # Without a server, the logs are still declared.
     for server in servers or [Directive("server", [], [])]:
-        names = (it.removeprefix(".") for each in server.values("server_name") for it in each)
+        names = [it.removeprefix(".") for it in server.words("server_name")]
+        names += (f"*{it}" for it in server.words("server_name") if it.startswith("."))
+        verifies = (server.value("ssl_verify_client") or verification) == "on" or any(
+            "$ssl_client_" in "".join(it.arguments) and it.blocks("return")
+            for it in server.blocks("if")
+        )
         addresses = dict.fromkeys((it.host, it.port) for it in _bindings(server) if servers)
         served = server.values("ssl_certificate") or (
             [] if secure.isdisjoint(addresses) else certificates
         )
-        yield VirtualHost(
-            names=host_names(names),
-            bindings=tuple(Binding(*it, it in secure, it in proxied) for it in addresses),
+        host = VirtualHost(
+            bindings=tuple(
+                Binding(*it, it in secure, it in proxied, verifies and it in secure, it in http2)
+                for it in addresses
+            ),
             access_logs=tuple(
                 AccessLog(path, formats.get(options[0], "") if options else COMBINED)
                 for path, *options in _logs(server, "access_log", access_logs)
                 if path != "off"
             ),
-            locations=locations(server, groups, directory, error_pages),
+            locations=locations(server, groups, directory, error_pages, access),
             error_logs=_files(source.directory, _logs(server, "error_log", error_logs)),
             certificates=_files(posixpath.dirname(source.main_files[0]), served),
         )
+        yield with_names(host, names)
 
 
 def _logs(server: Directive, name: str, inherited: list[list[str]]) -> list[list[str]]:
@@ -109,7 +122,7 @@ def _bindings(server: Directive) -> Iterator[Binding]:
             address, is_tls="ssl" in options, has_proxy_protocol="proxy_protocol" in options
         )
         if found and "quic" not in options:
-            yield found
+            yield replace(found, is_http2_only="http2" in options)
 
 
 def _parse(text: str, parent: Directive, source: ConfigSource, depth: int) -> None:

@@ -8,16 +8,22 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.topology.patterns import search_pattern
 from engine.topology.proxy.directives import Directive
 from engine.topology.proxy.model import (
     MAX_LOCATIONS,
+    UNREAD_PATHS,
     Address,
     Location,
     RouteKind,
     addresses_of,
     pattern_scope,
+    protocol_of,
     scoped_pattern,
+    target_path,
 )
+from engine.topology.proxy.nginx_access import NginxAccess
+from engine.topology.routing import route_for
 
 Groups = Mapping[str, tuple[Address, ...]]
 MAX_VALUE_CHARS, MAX_VARIABLES_PER_VALUE = 1_024, 8
@@ -35,6 +41,7 @@ class _Scope(NamedTuple):
     directory: str
     variables: Mapping[str, str]
     error_pages: Sequence[list[str]]
+    access: NginxAccess
     prefix: str = "/"
     """The innermost literal prefix of the block or of those around it."""
 
@@ -45,7 +52,14 @@ class _Scope(NamedTuple):
         directory = block.value("alias") or block.value("root") or self.directory
         error_pages = block.values("error_page")[:MAX_LOCATIONS] or self.error_pages
         prefix = _path(block) if _path(block).startswith("/") else self.prefix
-        return _Scope(block, _expand(directory, variables), variables, error_pages, prefix)
+        return _Scope(
+            block,
+            _expand(directory, variables),
+            variables,
+            error_pages,
+            self.access.enter(block),
+            prefix,
+        )
 
 
 def upstream_groups(parent: Directive) -> Groups:
@@ -59,24 +73,32 @@ def upstream_groups(parent: Directive) -> Groups:
 
 
 def locations(
-    server: Directive, groups: Groups, directory: str, error_pages: Sequence[list[str]] = ()
+    server: Directive,
+    groups: Groups,
+    directory: str,
+    error_pages: Sequence[list[str]] = (),
+    access: NginxAccess | None = None,
 ) -> tuple[Location, ...]:
-    """Return the locations of ``server``, which inherits the root ``directory`` and ``error_pages``."""
-    top = _Scope(server, directory, {}, error_pages[:MAX_LOCATIONS]).enter(server)
-    scopes = {_name(it): it for it in islice(_nested(top), MAX_LOCATIONS)}
+    """Return the locations of ``server``, which inherits ``directory``, ``error_pages`` and ``access``."""
+    top = _Scope(server, directory, {}, error_pages[:MAX_LOCATIONS], access or NginxAccess()).enter(
+        server
+    )
+    nested, scopes = _nested(top), dict[str, _Scope]()
+    for it in islice(nested, MAX_LOCATIONS):
+        scopes.setdefault(_name(it), it)
     scopes.setdefault("/", top)
-    direct = {path: _location(path, it, groups) for path, it in scopes.items()}
+    direct = {path: _with_rules(_location(path, it, groups), it) for path, it in scopes.items()}
     if kind := _own_answer(server):
         # Certbot redirects each name in an "if", and refuses the rest.
         by_host = (
             _own_answer(it) for it in server.blocks("if") if "$host" in "".join(it.arguments)
         )
         own = Location("/", RouteKind.REDIRECT if RouteKind.REDIRECT in by_host else kind)
-        return (_passed_to(own, _fallback(own, top, direct)),)
+        return (_passed_to(_with_rules(own, top), _fallback(own, top, direct)),)
     found, reached, scripts = [], set(), _mounted_scripts(scopes, direct)
     for path, location in direct.items():
-        if scopes[path].block.blocks("internal"):
-            found.append(replace(location, path=f"internal {path}"))
+        if scopes[path].access.is_internal:
+            found.append(replace(location, path=f"internal {path}", is_restricted=True))
         elif target := scripts.get(path) or _fallback(location, scopes[path], direct):
             reached.add(target.path)
             # nginx itself answers a directory's path without the slash.
@@ -85,6 +107,7 @@ def locations(
             found.append(_passed_to(replace(location, path=shown), target))
         else:
             found.append(location)
+    found += (UNREAD_PATHS for _ in islice(nested, 1))
     used = _error_handlers(server, [top, *scopes.values()])
     merged = {it.path for it in scripts.values() if _mount_of(it.path, scopes) != "/"}
     return tuple(
@@ -101,7 +124,9 @@ def _mounted_scripts(
     found: dict[str, Location] = {}
     for path, location in direct.items():
         if path.startswith("~") and _runs_scripts(scopes[path].block) and location.upstreams:
-            found.setdefault(_mount_of(path, scopes), location)
+            mount = _mount_of(path, scopes)
+            if mount not in found or found[mount].is_restricted > location.is_restricted:
+                found[mount] = location
     for path, location in direct.items():
         if not path.startswith("/") or not (target := _fallback(location, scopes[path], direct)):
             continue
@@ -134,7 +159,33 @@ def _passed_to(location: Location, target: Location | None) -> Location:
     # A directory below a prefix marks mounted scripts, which an HTTP backend does not have.
     is_backend = location.path.startswith("/") and location.path != "/" and not target.directory
     directory = "" if is_backend else location.directory
-    return Location(location.path, target.kind, target.upstreams, directory)
+    return replace(
+        target,
+        path=location.path,
+        directory=directory,
+        is_restricted=location.is_restricted or target.is_restricted,
+        needs_login=location.needs_login or target.needs_login,
+        upstream_path=target.upstream_path or location.upstream_path,
+        skips_patterns=location.skips_patterns,
+    )
+
+
+def _with_rules(location: Location, scope: _Scope) -> Location:
+    """Add what the access rules and the rewrites of its block state about ``location``."""
+    own = location.path.removeprefix("=").strip()
+    rewritten = (
+        target_path(it[1])
+        for it in scope.block.values("rewrite")[:MAX_LOCATIONS]
+        if it[1:] and it[1].startswith("/") and it[-1] not in ("redirect", "permanent")
+        if not own.startswith("/") or any(search_pattern(it[0], at) for at in (own, f"{own}/a"))
+    )
+    return replace(
+        location,
+        is_restricted=scope.access.is_restricted,
+        needs_login=scope.access.needs_login,
+        upstream_path=next(rewritten, location.upstream_path),
+        skips_patterns="".join(scope.block.arguments).startswith("^~"),
+    )
 
 
 def _error_handlers(server: Directive, scopes: Sequence[_Scope]) -> set[str]:
@@ -155,9 +206,9 @@ def _nested(scope: _Scope) -> Iterator[_Scope]:
 
 
 def _name(scope: _Scope) -> str:
-    """Return the path of a location. Each application may have its own block for the same scripts."""
+    """Return the path of a location. A nested pattern applies only below its prefix."""
     path = _path(scope.block)
-    is_scoped = path.startswith("~") and scope.prefix != "/" and _runs_scripts(scope.block)
+    is_scoped = path.startswith("~") and scope.prefix != "/"
     return scoped_pattern(path, scope.prefix) if is_scoped else path
 
 
@@ -191,10 +242,23 @@ def _location(path: str, scope: _Scope, groups: Groups) -> Location:
         it for each in (block, *block.blocks("if")) for it in each.children if it.name in _PASSES
     ]
     if passes:
-        targets = (_expand("".join(it.arguments), scope.variables) for it in passes)
+        targets = [_expand("".join(it.arguments), scope.variables) for it in passes]
         servers = dict.fromkeys(it for each in targets for it in servers_at(each, groups))
-        has_scripts = passes[0].name == "fastcgi_pass"
-        return Location(path, RouteKind.UPSTREAM, tuple(servers), directory if has_scripts else "")
+        module = passes[0].name.removesuffix("_pass")
+        checks = (
+            dict(it.partition("=")[::2] for it in each.arguments)
+            for each in block.blocks("health_check")
+        )
+        return Location(
+            path,
+            RouteKind.UPSTREAM,
+            tuple(servers),
+            directory if module == "fastcgi" else "",
+            is_cached=scope.access.is_on(f"{module}_cache"),
+            protocol=protocol_of(targets[0], "" if module == "proxy" else module),
+            upstream_path=target_path(targets[0]),
+            health_path=next((it.get("uri", "/") for it in checks if "port" not in it), ""),
+        )
     if block.blocks("stub_status") or (block.value("deny") == "all" and not block.value("allow")):
         return Location(path, RouteKind.RESPONSE)
     return Location(path, RouteKind.FILES, directory=directory)
@@ -210,18 +274,17 @@ def servers_at(target: str, groups: Groups) -> tuple[Address, ...]:
 def _fallback(location: Location, scope: _Scope, known: Mapping[str, Location]) -> Location | None:
     """Return the location with upstreams that gets the requests which ``location`` does not serve."""
     target = re.split(r"[?$]", _fallback_uri(location, scope))[0].rstrip("/")
-    # A pattern from a file could take exponential time, so only its text is searched.
+    scripts = [
+        it for it in known.values() if it.path.startswith("~") and it.kind is RouteKind.UPSTREAM
+    ]
+    script = route_for(scripts, target) if target.startswith("/") else None
+    patterns = [script.path] if script else []
+    # The target may end with a variable, which completes the path that a pattern expects.
     suffix = posixpath.splitext(target)[1][1:]
-    patterns = sorted(
-        (
-            it
-            for it in known
-            if it.startswith("~")
-            and suffix
-            and suffix in it
-            and target.startswith(pattern_scope(it))
-        ),
-        key=lambda it: -len(pattern_scope(it)),
+    patterns += (
+        it.path
+        for it in scripts
+        if suffix and suffix in it.path and target.startswith(pattern_scope(it.path))
     )
     for path in (f"= {target}", target, *patterns):
         if path in known and known[path].kind is RouteKind.UPSTREAM:

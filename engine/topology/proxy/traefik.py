@@ -5,11 +5,15 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
+from msgspec.structs import replace
+
 from engine.core.codec import Malformed
 from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document, parse_keys
-from engine.topology.proxy.host_rules import HostRule, hosts_of, most_specific_first
+from engine.topology.proxy.guards import Guard
+from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
 from engine.topology.proxy.model import (
+    ALL_CLIENTS,
     MAX_LOCATIONS,
     AccessLog,
     Address,
@@ -19,10 +23,14 @@ from engine.topology.proxy.model import (
     VirtualHost,
     addresses_of,
     binding_of,
+    protocol_of,
     tls_paths,
 )
 from engine.topology.proxy.traefik_labels import label_config
 
+_BY_ADDRESS = "if ClientIP "
+_PLACEHOLDER = re.compile(r"\{[a-zA-Z]\w*(?::[^{}]*)?\}")
+"""A variable part of a host name in Traefik 2."""
 _MATCHER = re.compile(r"(!?)\b(\w++)\(((?:`[^`]*+`|\"[^\"]*+\"|[, ])*+)\)|(\|\||[()])")
 
 
@@ -90,11 +98,31 @@ def _listed(block: Directive, name: str) -> list[str]:
     return " ".join(block.words(name)).lower().replace(",", " ").split()
 
 
+def _merged(blocks: Iterator[Directive]) -> Directive:
+    return Directive("", [], [it for each in blocks for it in each.children])
+
+
+def _rewritten(path: str, middlewares: Directive) -> str:
+    """Return what ``middlewares`` substitute for the prefix ``path``, or an empty string."""
+    found = path = path.removeprefix("= ")
+    for it in middlewares.children:
+        if it.name == "stripprefix":
+            prefixes = (each for each in _listed(it, "prefixes") if found.lower().startswith(each))
+            found = "/" + found[len(next(prefixes, "")) :].lstrip("/")
+        elif it.name == "addprefix":
+            found = it.value("prefix") + found
+        elif it.name.startswith("replacepath"):
+            found = it.value("path") or it.value("replacement")
+    return "" if found == path else found
+
+
 class _Routing:
     """The routers, services and middlewares of all providers, by their names with the provider."""
 
     def __init__(self) -> None:
         self.certificates: list[str] = []
+        self.verifying: set[str] = set()
+        """The TLS options that require a client certificate."""
         self._parts: dict[tuple[str, str], dict[str, Directive]] = {
             (protocol, kind): {}
             for protocol in ("http", "tcp")
@@ -104,6 +132,11 @@ class _Routing:
     def add(self, provider: str, root: Directive) -> None:
         files = (it.value("certfile") for it in root.at("tls").descendants())
         self.certificates += (it for it in files if it and "\n" not in it)
+        self.verifying.update(
+            it.name
+            for it in root.at("tls", "options").children
+            if it.at("clientauth").value("clientauthtype").startswith("Require")
+        )
         for key, table in self._parts.items():
             for it in root.at(*key).children:
                 # The replicas of a container each add a server to the same service.
@@ -111,15 +144,36 @@ class _Routing:
                     it.children
                 )
 
-    def routers(self) -> Iterator[tuple[Directive, tuple[Address, ...], bool]]:
-        """Yield each HTTP router, its servers, and whether it redirects to HTTPS."""
+    def routers(self, entry: Directive) -> Iterator[tuple[Directive, Location, Directive]]:
+        """Yield each HTTP router, what serves it, and its middlewares on the entry point."""
         for name, router in self._parts["http", "routers"].items():
-            used = self._reached(("http", "middlewares"), name, _listed(router, "middlewares"))
-            yield (
-                router,
+            names = _listed(entry, "middlewares") + _listed(router, "middlewares")
+            used = _merged(self._reached(("http", "middlewares"), name, names))
+            balancer = _merged(
+                self._reached(("http", "services"), name, _listed(router, "service"))
+            ).at("loadbalancer")
+            check = balancer.at("healthcheck")
+            is_plain = not check.value("port") and check.value("method") in ("", "GET", "HEAD")
+            lists = used.blocks("ipallowlist") + used.blocks("ipwhitelist")
+            is_internal = router.value("service").endswith("@internal")
+            scheme = balancer.at("server").value("scheme") or "http"
+            served = Location(
+                "/",
+                RouteKind.RESPONSE if is_internal else RouteKind.UPSTREAM,
                 self._servers("http", name, router),
-                any(it.blocks("redirectscheme") for it in used),
+                is_restricted=any(
+                    {*_listed(it, "sourcerange")}.isdisjoint(ALL_CLIENTS) for it in lists
+                ),
+                needs_login=any(map(used.blocks, ("basicauth", "digestauth", "forwardauth"))),
+                is_cached=any(
+                    re.search("cache|souin", it.name) for it in used.at("plugin").children
+                ),
+                protocol=""
+                if is_internal
+                else protocol_of(balancer.at("servers").value("url"), scheme),
+                health_path=check.value("path") if is_plain else "",
             )
+            yield router, served, used
 
     def tcp_upstreams(self) -> Iterator[Address]:
         for name, router in self._parts["tcp", "routers"].items():
@@ -155,27 +209,30 @@ def _hosts(static: Directive, routing: _Routing, directory: str) -> Iterator[Vir
     ]
     defaults = [it.name for it in entries if it.value("asdefault") == "true"]
     defaults = defaults or [it.name for it in entries if it.name != "traefik"]
-    routers = list(routing.routers())
     for entry in entries:
         http, rules = entry.at("http"), dict[bool, list[HostRule]]()
-        for router, servers, redirects in routers:
-            if entry.name in (_listed(router, "entrypoints") or defaults):
-                is_tls = any(
-                    it.blocks("tls") and it.value("tls") != "false" for it in (router, http)
+        guards, verified = list[HostGuard](), set[str]()
+        for router, served, used in routing.routers(http):
+            if entry.name not in (_listed(router, "entrypoints") or defaults):
+                continue
+            is_tls = any(it.blocks("tls") and it.value("tls") != "false" for it in (router, http))
+            redirects = not is_tls and (
+                used.blocks("redirectscheme") or http.blocks("redirections")
+            )
+            options = (
+                router.at("tls").value("options") or http.at("tls").value("options") or "default"
+            )
+            for hosts, path in _matches(router.value("rule")):
+                own_route = replace(served, path=path, upstream_path=_rewritten(path, used))
+                rules.setdefault(is_tls, []).append(
+                    HostRule(hosts, Location(path, RouteKind.REDIRECT) if redirects else own_route)
                 )
-                kind = (
-                    RouteKind.RESPONSE
-                    if router.value("service").endswith("@internal")
-                    else RouteKind.UPSTREAM
-                )
-                if not is_tls and (redirects or http.blocks("redirections")):
-                    kind = RouteKind.REDIRECT
-                rules.setdefault(is_tls, []).extend(
-                    HostRule(
-                        hosts, Location(path, kind, servers if kind is RouteKind.UPSTREAM else ())
+                if path.startswith(_BY_ADDRESS):
+                    guards.append(
+                        HostGuard(hosts, Guard(path.removeprefix(_BY_ADDRESS), is_restricted=True))
                     )
-                    for hosts, path in _matches(router.value("rule"))
-                )
+                if options.lower().partition("@")[0] in routing.verifying:
+                    verified.update(it.lower() for it in hosts or [""])
         for is_tls, own in rules.items():
             # With proxyProtocol, Traefik also accepts connections without a header.
             if binding := binding_of(entry.value("address").removesuffix("/tcp"), is_tls=is_tls):
@@ -191,7 +248,13 @@ def _hosts(static: Directive, routing: _Routing, directory: str) -> Iterator[Vir
                         posixpath.join(directory, it) for it in routing.certificates if is_tls
                     ),
                 )
-                yield from hosts_of(shared, most_specific_first(own))
+                for host in hosts_of(shared, most_specific_first(own), guards):
+                    verifies = (
+                        is_tls and (*host.names, *host.name_patterns, "")[0].lower() in verified
+                    )
+                    yield replace(
+                        host, bindings=(replace(binding, needs_client_certificate=verifies),)
+                    )
 
 
 def _matches(rule: str) -> Iterator[tuple[tuple[str, ...], str]]:
@@ -207,10 +270,17 @@ def _matches(rule: str) -> Iterator[tuple[tuple[str, ...], str]]:
             hosts, paths, condition = [], [], ""
         elif sign or operator:
             continue
+        elif name == "HostRegexp":
+            hosts += (_host_pattern(it) for it in values)
         elif name.startswith("Host"):
             hosts += values
         elif name.startswith("Path"):
             paths += ({"PathPrefix": "", "Path": "= "}.get(name, "~ ") + it for it in values)
-        else:
+        elif condition != _BY_ADDRESS:
             condition = f"if {name} "
     return ((tuple(names), path) for path, names in found.items())
+
+
+def _host_pattern(value: str) -> str:
+    wildcard, count = _PLACEHOLDER.subn("*", value)
+    return "~.+" if wildcard == "*" else wildcard if count else f"~{value}"

@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from engine.topology.proxy.read import config_of_processes
+from engine.topology.routing import route_for
 from tests.unit.topology.test_real_proxies import MODULES, NGINX, wait_until
 
 APACHE_MODULES = ("mpm_prefork", "authz_core", "alias", "rewrite", "proxy", "proxy_http", "proxy_balancer", "slotmem_shm", "lbmethod_byrequests")  # fmt: skip
@@ -104,9 +105,7 @@ def observed(port, name, path):
 def predicted(config, port, name, path):
     [host] = (it for it in config.hosts if name in it.names)
     assert [(it.port, it.is_tls) for it in host.bindings] == [(port, False)]
-    found = max(
-        (it for it in host.locations if path.startswith(it.path)), key=lambda it: len(it.path)
-    )
+    found = route_for(host.locations, path)
     return " ".join(map(str, found.upstreams)) or found.kind
 
 
@@ -126,9 +125,9 @@ def values(tmp_path):
         }
 
 
-@pytest.mark.parametrize("command", SERVERS, ids=lambda it: it.split()[0])
-def test_the_model_predicts_where_a_request_goes(command, tmp_path, values):
-    texts, port = (command, *SERVERS[command]), values["PORT"]
+@contextmanager
+def running(texts, tmp_path, values):
+    """Start a proxy from its command, its main file and its file of sites."""
     for key, value in values.items():
         texts = [it.replace(key, str(value)) for it in texts]
     if not shutil.which((words := texts[0].split())[0]):
@@ -142,13 +141,18 @@ def test_the_model_predicts_where_a_request_goes(command, tmp_path, values):
         (tmp_path / "main.json").write_bytes(subprocess.check_output(adapt, **options))
     with subprocess.Popen(words, start_new_session=True, **options) as server:
         try:
-            wait_until(
-                lambda: server.poll() is not None or observed(port, "c.test", "/") == "redirect"
-            )
-            config = config_of_processes([server.pid])
-            asked = [(port, f"{name}.test", path) for name in "abc" for path in ("/x", "/api/x")]
-            assert [predicted(config, *it) for it in asked] == [observed(*it) for it in asked]
-            assert not config.problems
-            assert words[0] != "caddy" or all(it.access_logs for it in config.hosts)
+            yield server
         finally:
             server.kill()
+
+
+@pytest.mark.parametrize("command", SERVERS, ids=lambda it: it.split()[0])
+def test_the_model_predicts_where_a_request_goes(command, tmp_path, values):
+    port = values["PORT"]
+    with running((command, *SERVERS[command]), tmp_path, values) as server:
+        wait_until(lambda: server.poll() is not None or observed(port, "c.test", "/") == "redirect")
+        config = config_of_processes([server.pid])
+        asked = [(port, f"{name}.test", path) for name in "abc" for path in ("/x", "/api/x")]
+        assert [predicted(config, *it) for it in asked] == [observed(*it) for it in asked]
+        assert not config.problems
+        assert "caddy" not in command or all(it.access_logs for it in config.hosts)
