@@ -22,6 +22,8 @@ from engine.host.effects import (
     is_declared,
 )
 from engine.host.handshakes import handshake, handshake_all
+from engine.host.http_exchange import PageRequest, exchange
+from engine.host.http_messages import PageReply
 from engine.host.sockets import Endpoint, Owner, open_socket, socket_in_network
 from engine.host.users import User
 
@@ -128,6 +130,15 @@ class LocalHost:
             raise PermissionError(errno.EPERM, "an administrator logs in only on a Unix socket")
         self.counts[test] += 1
         return open_socket(endpoint, timeout_s, peer)
+
+    def request_page(self, test: RequestTest, request: PageRequest) -> PageReply:
+        """Send one GET request, and follow no redirect. ``test`` is why the page may be requested.
+
+        Raises:
+            PermissionError: The endpoint's network namespace or socket cannot be entered.
+        """
+        self.counts[test] += 1
+        return exchange(request)
 
     def look_up(self, name: str) -> tuple[str, ...]:
         """Return the IP addresses that this process's resolver gives for a name. This call blocks.

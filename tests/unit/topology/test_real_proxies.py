@@ -12,7 +12,7 @@ import pytest
 
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.synthetic.read.certificates import CertificateCollector
-from engine.checks.synthetic.read.http import client_context
+from engine.host.http_exchange import client_context
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import TrafficConfig
 from tests.unit.checks.synthetic.servers import issue, presenting

@@ -12,7 +12,8 @@ import msgspec
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.synthetic import flows
 from engine.checks.synthetic.flows import HttpRequest, HttpResponse, StepError
-from engine.checks.synthetic.read.http import HttpSession, client_context
+from engine.checks.synthetic.read.http import HttpSession
+from engine.host.http_exchange import client_context
 from engine.checks.synthetic.settings import (
     FlowConfig,
     SecretConfig,

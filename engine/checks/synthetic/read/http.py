@@ -15,26 +15,9 @@ from urllib.request import Request
 from engine.checks.synthetic.expectation import MAX_BODY_BYTES, decode_body
 from engine.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpResponse, StepError
 from engine.checks.synthetic.settings import origin_of
+from engine.host.http_exchange import ended_at, failure_reason
 
 URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
-
-
-def client_context(ca_file: str = "", *, verify: bool) -> ssl.SSLContext:
-    """Return a TLS context that trusts the system's authorities and ``ca_file``, or any certificate.
-
-    Raises:
-        OSError: ``ca_file`` cannot be read, or contains no certificate.
-    """
-    if not verify:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        return context
-    context = ssl.create_default_context()
-    # Python 3.13 rejects certificates without key identifiers. Browsers accept them.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    if ca_file:
-        context.load_verify_locations(ca_file)
-    return context
 
 
 class HttpSession:
@@ -95,24 +78,6 @@ class HttpSession:
                 )
 
 
-@contextmanager
-def ended_at(link: socket.socket, deadline_s: float) -> Generator[None]:
-    """Shut ``link`` down at the deadline. A socket's timeout restarts with each byte."""
-
-    def shut_down() -> None:
-        with suppress(OSError):
-            duplicate.shutdown(socket.SHUT_RDWR)
-
-    with link.dup() as duplicate:
-        timer = threading.Timer(deadline_s - time.monotonic(), shut_down)
-        timer.daemon = True
-        timer.start()
-        try:
-            yield
-        finally:
-            timer.cancel()
-
-
 def _body_of(response: HTTPResponse) -> bytes:
     body = response.read(MAX_BODY_BYTES)
     if response.length and len(body) < MAX_BODY_BYTES:
@@ -122,22 +87,3 @@ def _body_of(response: HTTPResponse) -> bytes:
     return body
 
 
-def failure_reason(error: Exception) -> str:
-    """Describe a failed connection without the error's message, which can quote what was sent."""
-    match error:
-        case TimeoutError():
-            return "timeout"
-        case ssl.SSLCertVerificationError():
-            return f"TLS certificate rejected ({error.verify_message})"
-        case ssl.SSLError():
-            return "TLS handshake failed"
-        case socket.gaierror():
-            return "host name not resolved"
-        case ConnectionResetError() | BrokenPipeError():
-            return "connection closed without a complete response"
-        case OSError():
-            return (error.strerror or "connection failed").lower()
-        case ValueError():
-            return "a header or the URL contains a character that cannot be sent"
-        case _:
-            return "invalid HTTP response"

@@ -15,7 +15,7 @@ from engine.checks.synthetic.certificates import (
     certification_path,
     is_tls_port,
 )
-from engine.checks.synthetic.read.http import client_context
+from engine.host.http_exchange import client_context
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.procfs.read import read_tcp_sockets
