@@ -3,6 +3,7 @@
 import ipaddress
 import os
 import re
+import stat
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
@@ -112,3 +113,16 @@ def path_in_root(pid: int, path: str) -> str:
                 return root
             pending[:0] = target.parts
     return str(Path(root, *done))
+
+
+def read_blocks(pid: int, path: str, block_bytes: int, max_blocks: int) -> Iterator[bytes]:
+    """Yield the start of a regular file, which process ``pid`` knows as ``path``, if it is readable."""
+    with suppress(OSError, ValueError):
+        # Hold the file while it is examined, so that the service cannot swap it for a device.
+        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
+        try:
+            if stat.S_ISREG((status := os.fstat(held)).st_mode) and status.st_size:
+                with Path(f"/proc/self/fd/{held}").open("rb") as file:
+                    yield from filter(None, (file.read(block_bytes) for _ in range(max_blocks)))
+        finally:
+            os.close(held)

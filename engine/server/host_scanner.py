@@ -1,5 +1,6 @@
 """Scans the host for services that are new, gone or on another port."""
 
+import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 from engine.checks.host.read import proc
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
+from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.open_ports import with_open_ports
 from engine.config.discovery.scan import DiscoveryOptions, list_services
@@ -80,7 +82,7 @@ class HostScanner:
                 await self._remember(key, found[key])
         for key in new & self._known.keys():
             if not self._known[key].definition.is_transient:
-                shown[key] = await self._with_health(key, found[key])
+                shown[key] = await self._with_health(key, found)
         effective = with_discovered_workloads(settings, fleet)
         self.health_ports, self.is_port_unconfirmed = set(), False
         moved = [
@@ -111,11 +113,14 @@ class HostScanner:
             return proc.link(f"/proc/{service.pid}/fd/1").startswith(("/dev/pts/", "/dev/tty"))
         return self._known[key].definition.is_interactive and not service.ports
 
-    async def _with_health(self, key: str, service: DiscoveredService) -> DiscoveredService:
-        known = self._known[key]
+    async def _with_health(
+        self, key: str, found: Mapping[str, DiscoveredService]
+    ) -> DiscoveredService:
+        known, service = self._known[key], found[key]
         is_known = known.health and port_of(known.health) in service.ports
         if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
-            (asked,) = await with_open_ports(await with_health(await with_listeners([service])))
+            examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
+            (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
             known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
             self._known[key] = replace(known, beside_health=service.ports)
         return replace(service, health=known.health)

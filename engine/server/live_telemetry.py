@@ -59,6 +59,7 @@ from engine.telemetry.source_register import SourceRegister
 if TYPE_CHECKING:
     from engine.telemetry.adapters.raw_request import RawIngestRequest
     from engine.telemetry.relay import IngestRelay
+    from engine.topology.model import Site
 
 DRAIN_INTERVAL_S = 0.25
 BUSY_AFTER_RECORDS_MS = 90_000
@@ -137,6 +138,7 @@ class LiveTelemetrySources:
         for queue in (self._sent, self._relayed, self._sent_with_shared_token):
             queue.on_offer = self._keep_draining
         self._served = ServedServices()
+        self._sites: dict[str, tuple[Site, ...]] = {}
         self._numbers = ProcessSampler()
         self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """The levels for which the settings name a metric, which takes precedence over process statistics."""
@@ -275,6 +277,7 @@ class LiveTelemetrySources:
             place = RotationSlot(self._place, self._agents)
             in_turn = CheckRunner(questions, place, self._clock, self._in_question, self._suspected)
             in_turn.served = self._served.at
+            in_turn.sites = lambda: [it for own in self._sites.values() for it in own]
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:
@@ -370,6 +373,8 @@ class LiveTelemetrySources:
     def _see_checks(self, seen: Observation) -> None:
         if isinstance(seen, ChecksObservation):
             self._served.see(seen.report, seen.at_ms)
+            if seen.report.system_map is not None:
+                self._sites[seen.report.node] = seen.report.system_map.sites
         self.see(seen)
 
     def _see_status(self, seen: Observation) -> None:

@@ -85,7 +85,7 @@ async def _visits(
     For each port, requests with one of the service's host names come first.
     """
     candidates = await asyncio.to_thread(candidate_names, service.certificates)
-    for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
+    for port in sorted(service.web_ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
         async for found in _visits_at(session, service, port, candidates):
             if _is_front(found):
                 yield found
@@ -243,7 +243,7 @@ async def proxy_warning(
 async def _backend_pages(
     session: aiohttp.ClientSession, backends: Iterable[DiscoveredService], name: str
 ) -> list[PageResponse]:
-    addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
+    addresses = [it.address_of(port) for it in backends for port in it.web_ports][:MAX_PORTS]
     pages = [await visit(session, RequestTarget(f"http://{it}/", name)) for it in addresses]
     return [it.answer for it in pages if it is not None]
 

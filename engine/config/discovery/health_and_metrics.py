@@ -1,20 +1,24 @@
 """Discovery of local services' health endpoints and of a Prometheus server's metrics.
 
-Only read-only requests are sent, and only to addresses on which a service listens. No address is guessed.
+Only standard and declared health checks are requested, on ports that are known to speak HTTP.
 """
 
 import asyncio
 import time
 from collections.abc import Iterable
+from functools import partial
 from http import HTTPStatus
 from urllib.parse import urljoin
 
 import aiohttp
 import msgspec
 
+from engine.config.discovery.http_evidence import may_request
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.core.codec import Malformed
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -41,8 +45,8 @@ _NO_ACCESS = PrometheusAccess()
 
 async def with_health(services: tuple[DiscoveredService, ...]) -> tuple[DiscoveredService, ...]:
     """Return ``services``, each with the health endpoint that responded, if any."""
-    timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
-    async with aiohttp.ClientSession(timeout=timeout) as session:
+    permits = partial(may_request, services)
+    async with HOST.http_session(RequestTest.HEALTH_CHECK, TIMEOUT_S, permits=permits) as session:
         return tuple(await asyncio.gather(*(_with_page(session, it) for it in services)))
 
 
@@ -53,11 +57,11 @@ async def _with_page(
         return service
     usual = [
         f"http://{service.address_of(port)}{path}"
-        for port in service.ports
+        for port in service.web_ports
         for path in COMMON_HEALTH_PATHS
     ]
     fallback = ""
-    for tried in (*service.pages, *(usual if len(service.ports) <= MAX_PORTS else ())):
+    for tried in (*service.pages, *(usual if len(service.web_ports) <= MAX_PORTS else ())):
         try:
             url, page = await _fetch_with_slash(session, tried)
         except TimeoutError:

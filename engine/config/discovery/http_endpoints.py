@@ -6,6 +6,7 @@ Only GET requests are sent, and only to addresses on which a service listens or 
 import asyncio
 from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import Enum
+from functools import partial
 from http import HTTPStatus
 from itertools import product
 from urllib.parse import urljoin, urlsplit
@@ -20,6 +21,7 @@ from engine.config.discovery.front_page import (
     page_through,
     proxy_warning,
 )
+from engine.config.discovery.http_evidence import may_request
 from engine.config.discovery.monitoring_tools import (
     STATUS_PATHS,
     MonitoringTool,
@@ -27,6 +29,8 @@ from engine.config.discovery.monitoring_tools import (
 )
 from engine.config.discovery.probe_target import FrontPage, choose_probe_target, probe_of
 from engine.config.discovery.site_requests import fetch, is_catch_all
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.remediation.orchestrators.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -67,16 +71,23 @@ _WRONG_HOST_STATUSES = (HTTPStatus.BAD_REQUEST, HTTPStatus.MISDIRECTED_REQUEST)
 """Statuses returned by a server that requires a specific Host header."""
 
 
-def _session(within_s: float = TIMEOUT_S) -> aiohttp.ClientSession:
-    timeout = aiohttp.ClientTimeout(total=within_s, sock_connect=CONNECT_TIMEOUT_S)
-    # Some sites set a cookie and redirect to themselves, also when they are requested by address.
-    return aiohttp.ClientSession(timeout=timeout, cookie_jar=aiohttp.CookieJar(unsafe=True))
+def _session(
+    test: RequestTest, local: Iterable[DiscoveredService] = (), within_s: float = TIMEOUT_S
+) -> aiohttp.ClientSession:
+    """Return a session that sends the ``local`` services only the requests that are safe."""
+    return HOST.http_session(
+        test,
+        within_s,
+        connect_timeout_s=CONNECT_TIMEOUT_S,
+        permits=partial(may_request, tuple(local)),
+        keeps_cookies=True,  # Some sites set a cookie and redirect to themselves.
+    )
 
 
 async def pages_of(services: Iterable[DiscoveredService]) -> dict[str, FrontPage]:
     """Return the page at ``/`` of each local service that has one."""
     known = tuple(services)
-    async with _session(PAGE_TIMEOUT_S) as session:
+    async with _session(RequestTest.FRONT_PAGE, known, PAGE_TIMEOUT_S) as session:
         found = await asyncio.gather(*(_front(session, it) for it in known))
     return {it.name: page for it, page in zip(known, found, strict=True) if page}
 
@@ -89,7 +100,7 @@ async def cluster_pages(services: Iterable[DiscoveredService]) -> dict[str, Fron
         :MAX_CLUSTER_SERVICES
     ]
     known = [*asked, *(it for it in known if it.addresses[0].way is ExposureKind.WITHIN)]
-    async with _session(PAGE_TIMEOUT_S) as session:
+    async with _session(RequestTest.FRONT_PAGE, (), PAGE_TIMEOUT_S) as session:
         found = await asyncio.gather(
             *(_first_working_address(session, it.addresses) for it in known)
         )
@@ -139,7 +150,7 @@ def _is_https_redirect(url: str, leads_to: str) -> bool:
 async def monitoring_tools_at(urls: Iterable[str]) -> dict[str, MonitoringTool]:
     """Return the monitoring tools found at ``urls``, by URL."""
     places = tuple(dict.fromkeys(urls))
-    async with _session() as session:
+    async with _session(RequestTest.METRICS) as session:
         found = await asyncio.gather(*(_monitoring_tool(session, it) for it in places))
     return {url: kind for url, kind in zip(places, found, strict=True) if kind is not None}
 
@@ -171,7 +182,7 @@ async def with_proxy_warning(
     by_name = {it.name: it for it in services}
     callees = [by_name[it.callee] for it in calls if it.caller == promise.service]
     backends = [it for it in callees if not kind_of(it.program)[1]]
-    async with _session() as session:
+    async with _session(RequestTest.FRONT_PAGE, by_name.values()) as session:
         proxy = by_name[promise.service]
         warning = promise.warning or await proxy_warning(session, page, proxy, backends)
     return msgspec.structs.replace(promise, warning=warning)
@@ -193,7 +204,7 @@ async def choose_probe(
         if not probe.warning:
             return probe
     others = [it for it in services if it.name not in pages or pages[it.name].url not in watchers]
-    async with _session(PAGE_TIMEOUT_S) as session:
+    async with _session(RequestTest.FRONT_PAGE, services, PAGE_TIMEOUT_S) as session:
         for proxy in services:
             is_entrance = probe is None or probe.service == proxy.name
             if is_entrance and proxy.ports and is_proxy(proxy.program):
@@ -276,7 +287,7 @@ async def with_own_health(
     for call in calls:
         behind.setdefault(call.caller, []).append(by_name[call.callee])
         sites.setdefault(call.callee, []).extend(by_name[call.caller].sites)
-    async with _session() as session:
+    async with _session(RequestTest.HEALTH_CHECK, services) as session:
 
         async def own(service: DiscoveredService) -> DiscoveredService:
             found = await _with_own_endpoint(session, service, behind.get(service.name, []))

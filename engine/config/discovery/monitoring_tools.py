@@ -8,11 +8,19 @@ import msgspec
 
 from engine.remediation.orchestrators.health_checks import PageResponse
 
-__all__ = ["STATUS_PATHS", "MonitoringTool", "identify_monitoring_tool", "is_monitoring_tool"]
+__all__ = [
+    "STATUS_PATHS",
+    "MonitoringTool",
+    "identify_monitoring_tool",
+    "is_monitoring_tool",
+    "may_be_monitoring_tool",
+]
 
 STATUS_PATHS = ("/api/v1/status/buildinfo", "/api/v2/status")
 """Paths that only Prometheus, Alertmanager and compatible servers serve."""
 _TO_METRICS = re.compile(rb"href=[\"']?/?metrics\b")
+_TOOL_TITLE = re.compile(rb"<title>\s*(?:Prometheus|Alertmanager|Thanos)")
+_COMPATIBLE = re.compile(r"(?i)victoria.?metrics|vmselect|vmsingle|mimir|cortex")
 
 
 _PROGRAMS = {"prometheus", "alertmanager", "grafana", "exporter", "thanos", "loki", "jaeger"}
@@ -21,6 +29,17 @@ _PROGRAMS = {"prometheus", "alertmanager", "grafana", "exporter", "thanos", "lok
 def is_monitoring_tool(program: str) -> bool:
     """Check by name whether ``program`` is a monitoring tool, for when it cannot be queried."""
     return not _PROGRAMS.isdisjoint(re.split(r"[^a-z]+", program.lower()))
+
+
+def may_be_monitoring_tool(names: str, front: PageResponse | None) -> bool:
+    """Check whether a service's names or its front page suggest a monitoring tool."""
+    body = front.body if front else b""
+    return bool(
+        is_monitoring_tool(names)
+        or _COMPATIBLE.search(names)
+        or _TOOL_TITLE.search(body)
+        or _TO_METRICS.search(body)
+    )
 
 
 class MonitoringTool(StrEnum):

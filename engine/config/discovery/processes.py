@@ -31,6 +31,7 @@ from engine.telemetry.log_names import name_patterns
 
 __all__ = [
     "listening_addresses",
+    "listening_ports",
     "metrics_addresses",
     "shares_our_network",
     "taken_ports",
@@ -259,6 +260,12 @@ def _network(pid: int) -> str:
 def shares_our_network(pid: int) -> bool:
     """Check whether a process is in the same network namespace as this one."""
     return bool(pid) and _network(pid) == _network(os.getpid())
+
+
+def listening_ports(service: DiscoveredService) -> tuple[int, ...]:
+    """Return the ports of a running service in its own network, including unpublished ones."""
+    own = _listening(service.pid, _process_tree(service.pid))
+    return tuple(sorted({*own, *map(service.inner_port, service.ports)}))
 
 
 def listening_addresses(service: DiscoveredService) -> dict[int, list[str]]:

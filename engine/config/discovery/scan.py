@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -11,7 +12,9 @@ from engine.checks.sites.settings import SiteConfig
 from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.capabilities import with_resource_error
+from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
+from engine.config.discovery.monitoring_tools import MonitoringTool, may_be_monitoring_tool
 from engine.config.discovery.processes import metrics_addresses, with_processes
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
@@ -38,7 +41,6 @@ from engine.topology.model import SystemMap
 
 if TYPE_CHECKING:
     from engine.config.discovery.http_endpoints import FrontPage
-    from engine.config.discovery.monitoring_tools import MonitoringTool
 
 __all__ = ["TOOLS", "DiscoveryOptions", "ScanResult", "discover_services", "list_services"]
 
@@ -72,7 +74,8 @@ async def discover_services(
         from_metrics: Whether to take the services from Prometheus if no orchestrator has any.
         sites: The settings of the sites' probes.
     """
-    mapped = await _map_services(await with_listeners(await list_services(where, tell)), sites)
+    listed = await with_listeners(await list_services(where, tell))
+    mapped = await _map_services(await asyncio.to_thread(with_http_ports, listed), sites)
     services, known, metrics = mapped.services, mapped.calls, Metrics(where.prometheus)
     asks = "prometheus" in where.tools
     services, pages, watchers = await _discover_endpoints(
@@ -149,9 +152,7 @@ async def _discover_endpoints(
     services: tuple[DiscoveredService, ...],
     known: Sequence[DiscoveredCall],
     addresses: Iterable[str],
-) -> tuple[
-    tuple[DiscoveredService, ...], Mapping[str, "FrontPage"], Mapping[str, "MonitoringTool"]
-]:
+) -> tuple[tuple[DiscoveredService, ...], Mapping[str, "FrontPage"], Mapping[str, MonitoringTool]]:
     """Return the services with verified health endpoints, their front pages and any monitoring tools."""
     # Imported here because aiohttp takes a third of a second to load.
     from engine.config.discovery.http_endpoints import (
@@ -163,8 +164,14 @@ async def _discover_endpoints(
 
     services = await with_own_health(services, known)
     pages = await pages_of(services) | await cluster_pages(services)
-    answering = (it.url for it in pages.values() if it.is_reached)
-    watchers = await monitoring_tools_at([*answering, *addresses])
+    # Other applications get no request for the status pages of a monitoring tool.
+    tools = (
+        page.url
+        for it in services
+        if (page := pages.get(it.name)) and page.is_reached
+        if may_be_monitoring_tool(f"{it.name} {it.program}", page.answer)
+    )
+    watchers = await monitoring_tools_at([*tools, *addresses])
     return services, pages, watchers
 
 
@@ -180,7 +187,7 @@ async def _with_open_ports(
 async def _discover_metrics(
     where: DiscoveryOptions,
     services: tuple[DiscoveredService, ...],
-    watchers: Mapping[str, "MonitoringTool"],
+    watchers: Mapping[str, MonitoringTool],
     *,
     from_metrics: bool = False,
 ) -> tuple[list[DiscoveryResult], Metrics]:
@@ -189,16 +196,19 @@ async def _discover_metrics(
         query_best_prometheus,
         query_prometheus_metrics,
     )
-    from engine.config.discovery.monitoring_tools import MonitoringTool
 
     others = [url for url, kind in watchers.items() if kind is MonitoringTool.PROMETHEUS]
     usual, access = where.prometheus, where.prometheus_access
     is_chosen = usual != PROMETHEUS or access != PrometheusAccess()
+    holders = (it for it in services if urlsplit(PROMETHEUS).port in it.ports)
+    is_free = all(may_be_monitoring_tool(f"{it.name} {it.program}", None) for it in holders)
     if from_metrics and not services:
         looked, metrics = await query_prometheus_metrics(usual, None, (), access)
-    else:
-        urls = [usual] if is_chosen else [*others, usual]
+    elif urls := [usual] if is_chosen else others + [usual] * is_free:
         looked, metrics = await query_best_prometheus(urls, services, access)
+    else:
+        reason = f"{usual} belongs to another service; name the server with --prometheus"
+        looked, metrics = DiscoveryResult("prometheus", False, reason), Metrics(usual)
     omitted = [
         DiscoveryResult("prometheus", False, one_line(f"not read. {it}")) for it in metrics.left_out
     ]

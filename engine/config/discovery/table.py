@@ -70,7 +70,8 @@ def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
     missing = [*service.missing]
     is_checked = service.health or service.has_health_check
     if not (is_checked or service.job) and not kind_of(service.program)[1]:
-        missing.append("health endpoint")
+        is_untried = service.ports and not service.web_ports
+        missing.append("health endpoint" + (" (no known HTTP port)" if is_untried else ""))
     if not (can or service.job or is_process):
         missing.append("status, restart")
     return (

@@ -8,6 +8,7 @@ import msgspec
 
 from engine.core.net.host_names import internal_host_label, is_address
 from engine.topology.model import Omission
+from engine.topology.proxy.model import VirtualHost
 
 __all__ = [
     "ANY_MACHINE",
@@ -247,6 +248,23 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """Further main processes, such as the other instances of a PM2 cluster."""
     more_logs: tuple[DiscoveredLog, ...] = ()
     """The log files besides ``log``."""
+    inner_ports: Mapping[int, int] = {}
+    """For each published port of a container, the port in the container."""
+    http_ports: tuple[int, ...] | None = None
+    """Those of ``ports`` that are known to speak HTTP. None if the caller vouches for all."""
+    mounted_ports: tuple[int, ...] = ()
+    """Those of ``ports`` that a proxy uses only below a prefix, so that ``/`` is no front page."""
+    virtual_hosts: tuple[VirtualHost, ...] = ()
+    """The sites in a proxy's configuration, once ``http_ports`` is known."""
+
+    @property
+    def web_ports(self) -> tuple[int, ...]:
+        """The ports that may get a request."""
+        return self.ports if self.http_ports is None else self.http_ports
+
+    def inner_port(self, port: int) -> int:
+        """Return the number that one of ``ports`` has in the service's own network."""
+        return self.inner_ports.get(port, port)
 
     @property
     def pids(self) -> tuple[int, ...]:

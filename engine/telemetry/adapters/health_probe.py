@@ -43,6 +43,8 @@ from engine.telemetry.probe_schedule import (
 )
 from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target, shown_url
 from engine.telemetry.samples import HealthCheckResult
+from engine.topology.model import Site
+from engine.topology.reachable import is_private_url
 
 __all__ = [
     "CONNECT_TIMEOUT_S",
@@ -163,6 +165,8 @@ class CheckRunner:
         self._suspected = suspected
         self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
         """Returns the services that real traffic shows to be working at the given Unix time."""
+        self.sites: Callable[[], Sequence[Site]] = tuple
+        """Returns the sites on the map, whose private routes no redirect may reach."""
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
@@ -223,7 +227,7 @@ class CheckRunner:
     ) -> None:
         sharing = address.questions[url]
         question = next((it for it in sharing if it.expect), sharing[0])
-        ask = probe if question.promise else run_health_check
+        ask = partial(probe, sites=self.sites()) if question.promise else run_health_check
         said = address.said = await ask(
             session, url, question.host, question.trust, question.expect
         )
@@ -368,8 +372,9 @@ async def probe(
     host: str = "",
     trust: Trust = SYSTEM,
     expect: BodyExpectation | None = None,
+    sites: Sequence[Site] = (),
 ) -> CheckResponse:
-    """Request ``url`` as a visitor would, following redirects within the site and no others."""
+    """Request ``url`` as a visitor would. Follow redirects within the site, but not to private routes of ``sites``."""
     target, cookies, warning = RequestTarget(url, host), dict[str, str](), ""
     parts = urlsplit(url)
     if trust == SYSTEM and parts.scheme == "http" and not host and _is_unnamed(parts.hostname):
@@ -385,9 +390,10 @@ async def probe(
     for count in range(MAX_REDIRECTS + 1):
         said, location = await _request(session, target, trust, cookies, expect)
         following = redirect_target(target, location) if location else None
-        if following is None:
+        if following is None or is_private_url(sites, following.public_url):
             if location:
-                warning = f"{url} redirects to another site, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
+                where = "a restricted route or a third party" if following else "another site"
+                warning = f"{url} redirects to {where}, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
             final = shown_url(target.public_url) if count else ""
             return msgspec.structs.replace(said, redirected_to=final, warning=warning)
         target = following

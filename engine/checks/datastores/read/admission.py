@@ -3,12 +3,9 @@
 import os
 import posixpath
 import re
-import stat
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import lru_cache
-from pathlib import Path
 
 from engine.checks.datastores.admission import (
     Admission,
@@ -18,7 +15,7 @@ from engine.checks.datastores.admission import (
 )
 from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.settings import StoreType
-from engine.host.processes import path_in_root, proc_text
+from engine.host.processes import proc_text, read_blocks
 
 BLOCK_BYTES = 1 << 20
 """A multiple of every page size, so that no row is split."""
@@ -66,12 +63,4 @@ def _hba_rules(pid: int) -> str:
 
 
 def _blocks(pid: int, path: str) -> Iterator[bytes]:
-    """Yield the start of a regular file. A relative path starts in the server's data directory."""
-    with suppress(OSError):
-        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
-        try:
-            if stat.S_ISREG(os.fstat(held).st_mode):
-                with Path(f"/proc/self/fd/{held}").open("rb") as file:
-                    yield from filter(None, (file.read(BLOCK_BYTES) for _ in range(MAX_BLOCKS)))
-        finally:
-            os.close(held)
+    return read_blocks(pid, path, BLOCK_BYTES, MAX_BLOCKS)

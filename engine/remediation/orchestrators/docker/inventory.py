@@ -126,6 +126,7 @@ def _service(
         program=_program(config, listens),
         hosts=tuple(dict.fromkeys(it for it in (called, *hosts) if it)),
         ports=tuple(published.values()),
+        inner_ports={outer: inner for inner, outer in published.items()},
         pages=_health_check_urls(_get_nested(config, "Healthcheck", "Test") or (), published),
         after=tuple(it.partition(":")[0] for it in waited.split(",") if it),
         told=StartupSettings(texts),
