@@ -10,7 +10,11 @@ from engine.checks.mapping.collectors import MapCollector, MapExtension
 from engine.checks.network.collectors import NetworkCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
-from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
+from engine.checks.synthetic.collectors import (
+    STATE_DIRECTORY,
+    SyntheticInputs,
+    synthetic_collectors,
+)
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
@@ -41,7 +45,20 @@ def machine_collectors(
         yield sockets
     if services and config.map:
         yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster))
-        yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
+        # A single run compares pages with what the instance that owns the accounts has learned.
+        learned = (
+            credentials_dir.with_name(STATE_DIRECTORY)
+            if credentials_dir and not state_dir
+            else None
+        )
+        yield SiteCollector(
+            config.site,
+            state_dir,
+            access_logs,
+            mapper.sample,
+            visits=access_logs,
+            learned_dir=learned,
+        )
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs
     yield from server_collectors(services)

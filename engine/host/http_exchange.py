@@ -6,8 +6,7 @@ import threading
 import time
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
-from enum import StrEnum
-from http.client import BadStatusLine, HTTPException, HTTPResponse
+from http.client import HTTPException, HTTPResponse
 from typing import NamedTuple
 
 from engine.host.http_messages import ExchangeFault, PageReply

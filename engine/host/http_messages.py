@@ -36,5 +36,3 @@ class PageReply(NamedTuple):
     def header(self, name: str) -> str:
         """Return the first value of a header, or an empty string."""
         return next((value for key, value in self.headers if key == name), "")
-
-

@@ -135,7 +135,13 @@ async def inspect_machine(
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         local = target if fleet is None or target in known else fleet.local_name(target)
         yield from run_walks(
-            local, known, report, config.site, requests, tests_remote=bool(target and fleet)
+            local,
+            known,
+            report,
+            config.site,
+            requests,
+            tests_remote=bool(target and fleet),
+            collectors=scheduler.collectors,
         )
 
     try:

@@ -9,11 +9,13 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from engine.checks.collector import Collector
 from engine.checks.model import CheckReport
+from engine.checks.sites.collectors import ProbedSite, SiteCollector
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.read.probes import TIMEOUT_S
 from engine.checks.sites.settings import SiteConfig
-from engine.checks.sites.targets import PageTarget, page_targets
+from engine.checks.sites.targets import page_targets
 from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
@@ -44,11 +46,12 @@ def run_walks(
     time_limit_s: float = TIME_LIMIT_S,
     *,
     tests_remote: bool = False,
+    collectors: Iterable[Collector] = (),
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests, and ``reached`` is that of ``LocalSystem``.
-    ``tests_remote`` is that of ``walk_service``.
+    ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -60,8 +63,11 @@ def run_walks(
     )
     report = replace(report, system_map=report.system_map and system_map)
     sites, names = _select(target, system_map, services) if target else _all(report, services)
+    probed = {it.name: ProbedSite(page) for it in sites for page in page_targets(it, settings)[:1]}
+    for collector in collectors:
+        probed |= collector.probed if isinstance(collector, SiteCollector) else {}
     machine = _Machine(
-        services, report, settings, requests, LocalSystem(services, TIMEOUT_S, reached)
+        services, report, probed, requests, LocalSystem(services, TIMEOUT_S, reached)
     )
     deadline_s, explained, down_proxies = time.monotonic() + time_limit_s, set[object](), set[str]()
     for site in sites:
@@ -103,11 +109,11 @@ class _Machine:
         self,
         services: Mapping[str, WalkedService],
         report: CheckReport,
-        settings: Sequence[SiteConfig],
+        probed: Mapping[str, ProbedSite],
         requests: Sequence[LoggedRequest],
         system: LocalSystem,
     ) -> None:
-        self._services, self._settings, self._system = services, settings, system
+        self._services, self._probed, self._system = services, probed, system
         self._sites = report.system_map.sites if report.system_map else ()
         self._health, self._now_ms = {it.name: it for it in report.sites}, report.at_ms
         self._logged = defaultdict[tuple[str, str], list[LoggedRequest]](list)
@@ -119,33 +125,38 @@ class _Machine:
 
     def site(self, site: Site, skipped_because: str) -> Walk:
         known, system = self.health_of(site), self._system
-        page = _page(site, self._settings, known.detail)
-        if page is None or skipped_because:
+        probed = self._probed.get(site.name)
+        if probed is None or skipped_because:
             why = skipped_because or known.detail or "it has no probe"
             return Walk(site.name, Availability.UNKNOWN, f"{site.name} was not walked: {why}")
-        hangs, served = "no response" in known.detail, _served(known)
+        page, result = probed.page, probed.result
+        hangs, served = result is not None and result.is_timeout, _served(result)
         system.timeout_s = HANG_TIMEOUT_S if hangs or served else TIMEOUT_S
-        visits = self._visits(site.proxy, site.name, [page])
-        if visits is None and (shared := self._visits(site.proxy, "", [page])):
+        visits = self._visits(site.proxy, site.name, [site])
+        if visits is None and (shared := self._visits(site.proxy, "", [site])):
             visits = shared._replace(is_outage=False)  # They may be another site's.
         logged = (it.sample for name in (site.name, "") for it in self._logged[site.proxy, name])
         has_worked = known.state is Availability.DOWN or any(
             it.status < 300 and without_site(it.route) == f"GET {page.path}" for it in logged
         )
-        walk = walk_site(page, self._services, system, visits, served, has_worked=has_worked)
-        if served and walk.state is Availability.DOWN:
+        run = partial(walk_site, page, self._services, system, visits)
+        walk = run(
+            served,
+            has_worked=has_worked,
+            unreachable=probed.unreachable,
+            is_down=known.state is Availability.DOWN,
+        )
+        if served and walk.state is Availability.DOWN and not probed.unreachable:
             # The fault may be newer than the probe.
-            again = walk_site(page, self._services, system, visits)
+            again = run()
             walk = again if again.cause and again.cause.is_confirmed else walk
-        if hangs and "no response" in walk.summary:
+        if hangs and walk.is_timeout and walk.state is Availability.DOWN:
             walk = replace(walk, summary=f"{site.name} is down ({known.detail})")
         return walk
 
     def shared_log(self, proxy: str) -> Walk | None:
         own = [it for it in self._sites if it.proxy == proxy]
-        visits = self._visits(
-            proxy, "", (at for it in own for at in page_targets(it, self._settings))
-        )
+        visits = self._visits(proxy, "", own)
         if visits is None or not visits.is_outage:
             return None
         return walk_visits(own, visits, self._services, self._system)
@@ -153,9 +164,10 @@ class _Machine:
     def service(self, name: str, tests_remote: bool) -> Walk:
         return walk_service(name, self._services, self._system, tests_remote=tests_remote)
 
-    def _visits(self, proxy: str, site: str, pages: Iterable[PageTarget]) -> FailedVisits | None:
-        served = (it for it in pages if self.health_of(it.site).state is Availability.UP)
-        working = [f"GET {it.path}" for it in served]
+    def _visits(self, proxy: str, site: str, sites: Iterable[Site]) -> FailedVisits | None:
+        up = (it.name for it in sites if self.health_of(it).state is Availability.UP)
+        probes = filter(None, map(self._probed.get, up))
+        working = [f"GET {path}" for it in probes for path in it.served or (it.page.path,)]
         return failed_visits(self._logged[proxy, site], self._now_ms, working)
 
 
@@ -182,12 +194,10 @@ def _has_failed(service: WalkedService, *, has_proxy: bool) -> bool:
     return service.exit not in ("", "code 0")
 
 
-def _served(health: SiteHealth) -> ProbeResult | None:
+def _served(result: ProbeResult | None) -> ProbeResult | None:
     """Return the probe's own result if it shows no fault, so that the request is not repeated."""
-    detail = health.detail.partition(";")[0].rpartition(": ")[2]
-    is_up = health.state is Availability.UP
-    is_prompt = health.state is Availability.UNKNOWN and detail == "HTTP 401"
-    return ProbeResult(detail, is_complete=is_up) if is_up or is_prompt else None
+    is_final = result and (result.is_complete or result.why_unchecked or result.status == 401)
+    return result if is_final else None
 
 
 def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
@@ -198,14 +208,6 @@ def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
             it for it in own if request.sample.upstream and request.upstream_service in it.callees
         ]
     return request.site or (own[0].name if len(own) == 1 else "")
-
-
-def _page(site: Site, settings: Sequence[SiteConfig], detail: str) -> PageTarget | None:
-    """Return the probed page that the site's health names. The path of a typed URL is not requested."""
-    pages = page_targets(site, settings)
-    return next(
-        (it for it in pages if detail.startswith(f"{it.path}: ")), pages[0] if pages else None
-    )
 
 
 def _select(

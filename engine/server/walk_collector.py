@@ -146,7 +146,7 @@ class WalkCollector(Collector):
         with self._taking_turn():
             services, requests = walk_inputs(state.services, state.report, state.collectors)
             inputs = (services, state.report, self._settings, requests, self._reached)
-            return list(run_walks(target, *inputs, TIME_LIMIT_S))
+            return list(run_walks(target, *inputs, TIME_LIMIT_S, collectors=state.collectors))
 
     @contextmanager
     def _taking_turn(self) -> Generator[None]:

@@ -31,6 +31,10 @@ class SiteHealth(MapPart, frozen=True):
     requests: int | None = None
     """The visitors' requests in the last five minutes. None if no log tells the sites apart."""
     failed: int = 0
+    is_degraded: bool = False
+    """Whether visitors' requests fail although ``state``, which only the probe decides, is not down."""
+    is_doubted: bool = False
+    """Whether requests fail that may be this site's or another's."""
 
 
 class ExternalHealth(MapPart, frozen=True):

@@ -9,6 +9,7 @@ from engine.checks.traffic.formats import ABANDONED
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
 from engine.topology.health import Availability
 from engine.topology.model import Site
+from engine.topology.routing import route_for
 from engine.walk.addresses import WEB_PORTS, is_local
 from engine.walk.errors import decisive_error
 from engine.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
@@ -38,18 +39,24 @@ def walk_site(
     served: ProbeResult | None = None,
     *,
     has_worked: bool = True,
+    unreachable: Sequence[PageTarget] = (),
+    is_down: bool = False,
 ) -> Walk:
     """Follow the failure of ``page``, or else that of ``visits``, to its cause.
 
     The page is requested, unless ``served`` is the result of a probe that has just succeeded.
-    ``has_worked`` is False if the page is not known to have existed.
+    ``has_worked`` is False if the page is not known to have existed. ``unreachable`` holds the
+    backends to which the probes could not connect, and ``is_down`` is their verdict on the site.
     """
     response = system.request(page) if served is None else Response(served, {}, {})
-    result, site = response.result, page.site
+    if is_down and (response.result.is_unusable and response.result.status >= 500):
+        response = response._replace(result=response.result._replace(is_failure=True))
+    result, site, page = response.result, page.site, page.after(response.result.hops)
     symptom = _symptom(response, visits)
     inquiry = Inquiry(services, system, symptom)
     inquiry.steps += _resolution(site, system)
-    what = result.detail if page.path == "/" else f"{page.path}: {result.detail}"
+    what = "not requested" if result.why_unchecked else result.detail
+    what = what if page.path == "/" else f"{page.path}: {what}"
 
     def ended(state: Availability, summary: str, cause: Cause | None) -> Walk:
         summary, steps = f"{site.name} {summary}", tuple(inquiry.steps)
@@ -65,11 +72,18 @@ def walk_site(
         return ended(Availability.DOWN, f"is down ({what})", cause)
     cause = _follow_others(site, visits, inquiry, services) or cause
     if visits is not None and visits.is_outage:
+        cause = cause or _dead_backend(unreachable, inquiry)
         return ended(Availability.DOWN, f"fails for visitors ({_described(visits)})", cause)
     if cause and cause.is_confirmed:
         return ended(
             Availability.DOWN, f"responds ({what}), but a test behind it has failed", cause
         )
+    # The proxy may have served a file without its upstream.
+    own = [page] if page.route is not None and not page.route.directory else []
+    dead = _dead_backend((*own, *unreachable), inquiry)
+    without_backend = f"responds ({what}), but a backend is unreachable"
+    if dead and is_down:
+        return ended(Availability.DOWN, without_backend, dead)
     is_public = site.address is not None and site.address.port in WEB_PORTS
     if is_public and (rule := system.inbound_firewall(site)):
         inquiry.steps.insert(0, Step("visitors → firewall", StepResult.FAILED, rule.object.name))
@@ -80,10 +94,30 @@ def walk_site(
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete and (file := unfinished_index(page, system)):
         return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
+    if dead:
+        return ended(Availability.UNKNOWN, without_backend, suspected(dead))
+    return ended(*_verdict(result, what), cause)
+
+
+def _verdict(result: ProbeResult, what: str) -> tuple[Availability, str]:
+    """Return the state and the summary of a site behind which no test has failed."""
+    if result.why_unchecked:
+        return Availability.UNKNOWN, f"was {result.detail}"
+    if result.change or result.is_unusable:
+        return Availability.UNKNOWN, f"may be broken ({what})"
     if result.is_complete:
-        return ended(Availability.UP, f"is up ({what})", cause)
+        return Availability.UP, f"is up ({what})"
     how = "refuses an anonymous request" if result.status in (401, 403) else "serves no page"
-    return ended(Availability.UNKNOWN, f"{how} ({what})", cause)
+    return Availability.UNKNOWN, f"{how} ({what})"
+
+
+def _dead_backend(pages: Sequence[PageTarget], inquiry: Inquiry) -> Cause | None:
+    """Explain the first route of which no upstream accepts a connection."""
+    for page in pages:
+        proxy, upstreams = page.site.proxy, page.upstreams[:MAX_ADDRESSES]
+        if upstreams and all(inquiry.connect(proxy, it) for it in upstreams):
+            return inquiry.why_unreachable(proxy, upstreams[0])
+    return None
 
 
 def _symptom(response: Response, visits: FailedVisits | None) -> Symptom:
@@ -236,6 +270,8 @@ def _follow_others(
         path = visits.route.partition(" ")[2]
         routes = (it for it in site.routes if it.upstreams and path.startswith(it.path.rstrip("/")))
         route = max(routes, key=lambda it: len(it.path), default=None)
+        if (exact := route_for(site.routes, path)) and exact.upstreams and exact.path[:1] != "/":
+            route = exact
         upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()
         failing = [it for it in upstreams if inquiry.connect(site.proxy, it)]
         if failing and visits.status in (*_GATEWAY_ERRORS, *_TIMEOUTS):

@@ -28,6 +28,7 @@ from engine.diagnosis.timing import SETTLE_MS
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
+from engine.symptoms.site_outages import services_behind
 from engine.symptoms.traffic_suspects import (
     GATEWAY_STATUSES,
     RECENT_MS,
@@ -116,6 +117,8 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     # Drills inject the same fault into the demo shop again and again.
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
+    if _rests_on_page_comparison(plan, window, view.now_ms):
+        reasons.add(ALWAYS_ASKS)
     if machine.law.fold >= 5:
         if _interrupts_working_routes(plan, window, view.now_ms):
             reasons.add(ALWAYS_ASKS)
@@ -129,6 +132,14 @@ def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
         return False  # A person decides on a requested plan.
     own = with_approval_reasons(plan, view)
     return own is None or bool(own.approval_reasons and not plan.approval_reasons)
+
+
+def _rests_on_page_comparison(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether only an unusual page shows the outage. A redesign can look the same."""
+    running = {it.service for it in plan.actions if not _is_down(it.service, window, now_ms)}
+    outages = [it for it in window.checks.critical(now_ms) if it.is_site_outage]
+    proven = (services_behind(it, window) for it in outages if not it.recorded.limit)
+    return any(it.recorded.limit for it in outages) and bool(running.difference(*proven))
 
 
 def _interrupts_working_routes(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:

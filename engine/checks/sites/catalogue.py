@@ -9,13 +9,23 @@ SITE_DOWN = Check(
     title="A site is down",
     why="Its visitors get an error or no response.",
     condition=(
-        "Critical if its probes have got no response, a server error or an error page for 5 s, or a refusal or a redirect loop "
-        "for a page that worked before. Information if the site has never worked."
+        "Critical if for 5 s its probes have got no whole response, a server error or an error page, or a backend has accepted "
+        "no connection, or a page that worked before is refused or redirects in a loop. A warning if visitors may not need "
+        "that backend. Information if the site has never worked."
     ),
     unit="",
     permission="root, or the user of the proxy",
     role=CheckRole.SYMPTOM,
     restart_helps=True,
+)
+SITE_CHANGED = Check(
+    id="site.changed",
+    title="A page differs from its usual title, size or structure",
+    why="Unless it was redesigned, its visitors get an error page or the wrong site.",
+    condition="A warning for 15 minutes, after which the new page counts as the usual one.",
+    unit="",
+    role=CheckRole.SYMPTOM,
+    opens_incident=False,
 )
 SITE_REMOVED = Check(
     id="site.removed",
@@ -86,4 +96,4 @@ LOST_LISTENER = Check(
     is_reproduced=True,
 )
 WALK_CHECKS = (DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER)
-CHECKS = (SITE_DOWN, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)
+CHECKS = (SITE_DOWN, SITE_CHANGED, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)

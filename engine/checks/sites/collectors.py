@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
 from functools import cached_property
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
@@ -19,21 +19,40 @@ from engine.checks.collector import (
 )
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus
-from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
+from engine.checks.sites.browsing import not_checked
+from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_CHANGED, SITE_DOWN, SITE_REMOVED
 from engine.checks.sites.findings import (
+    Page,
+    deciding_page,
     failing_page,
+    is_minor,
     port_finding,
     removal_findings,
     retired_sites,
     site_finding,
     site_health,
+    site_warnings,
 )
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult, Uptime
 from engine.checks.sites.ingresses import ingress_result
 from engine.checks.sites.outages import separated
-from engine.checks.sites.read.probes import TIMEOUT_S, probe_page, probe_port
+from engine.checks.sites.read.probes import TIMEOUT_S, probe_backend, probe_page, probe_port
 from engine.checks.sites.settings import SiteConfig
-from engine.checks.sites.targets import PageTarget, PortTarget, page_targets, port_targets
+from engine.checks.sites.targets import (
+    PageTarget,
+    PortTarget,
+    backend_targets,
+    page_targets,
+    port_targets,
+)
+from engine.checks.sites.visited_pages import VisitedPage
+from engine.checks.sites.visitors import (
+    counted_pages,
+    has_unattributed_failure,
+    visited_paths,
+    visitors_failure,
+    weighed,
+)
 from engine.host.processes import network_of
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
@@ -46,6 +65,8 @@ TRIGGER_GAP_MS, TRIGGER_GAP_PER_PROBE_MS = 3_000, 200
 RESULT_WAIT_S, TRACE_S = 0.3, 0.25
 TRACED_PROBES = 3
 """The connections of a site's backends are sampled during this many of its first probes."""
+LOGS_WAIT_S = 4.0
+MAX_FURTHER_PROXIES = 2
 
 Target = PageTarget | PortTarget
 Sampler = Callable[[Sequence[ServiceTarget], Collection[str]], None]
@@ -60,13 +81,36 @@ class SiteTraffic(Protocol):
     def failure_counts(self) -> Mapping[tuple[str, str], int]: ...
 
 
+class SiteVisits(Protocol):
+    """What the access logs show about single pages."""
+
+    @property
+    def common_pages(self) -> Mapping[str, Sequence[VisitedPage]]: ...
+    @property
+    def findings(self) -> Sequence[CheckFinding]: ...
+    @property
+    def has_run(self) -> threading.Event: ...
+
+
+class ProbedSite(NamedTuple):
+    """The results from which the walk of a site starts."""
+
+    page: PageTarget
+    """The page that shows the site's state best."""
+    result: ProbeResult | None = None
+    unreachable: tuple[PageTarget, ...] = ()
+    """The backends that accept no connection."""
+    served: tuple[str, ...] = ()
+    """The paths that work."""
+
+
 class SiteCollector(Collector):
     """Runs each probe in a thread of its own, so that a site that hangs delays no other."""
 
     name = "sites"
-    checks = (SITE_DOWN.id, SITE_REMOVED.id, PORT_UNRESPONSIVE.id)
+    checks = (SITE_DOWN.id, SITE_CHANGED.id, SITE_REMOVED.id, PORT_UNRESPONSIVE.id)
     interval_s, deep_interval_s = 2.0, 1.0
-    timeout_s = 3 * TIMEOUT_S
+    timeout_s = 5 * TIMEOUT_S
 
     def __init__(
         self,
@@ -75,8 +119,18 @@ class SiteCollector(Collector):
         traffic: SiteTraffic | None = None,
         sample: Sampler | None = None,
         probe_timeout_s: float = TIMEOUT_S,
+        visits: SiteVisits | None = None,
+        learned_dir: Path | None = None,
     ) -> None:
-        """Start from the results in ``state_dir``. ``sample`` records a backend's connections."""
+        """Start from the results in ``state_dir``. ``sample`` records a backend's connections.
+
+        ``learned_dir`` is the ``state_dir`` of another process, whose usual pages are only read.
+        """
+        self._visits, self._learned = visits, StoredValue(learned_dir, "probes.json", ProbeMemory)
+        self._common: Mapping[str, Sequence[VisitedPage]] = {}
+        self._visited: dict[str, dict[str, int]] = {}
+        self.probed: Mapping[str, ProbedSite] = {}
+        """By site. Any thread may read this, because it is replaced and never changed."""
         self._settings, self._traffic, self._sample = settings, traffic, sample
         self._probe_timeout_s = probe_timeout_s
         self._file = StoredValue(state_dir, "probes.json", ProbeMemory)
@@ -92,13 +146,19 @@ class SiteCollector(Collector):
 
     @cached_property
     def _memory(self) -> ProbeMemory:
-        return self._file.load()
+        memory, learned = self._file.load(), self._learned.load()
+        memory.visited |= learned.visited
+        memory.probes |= {
+            key: ProbeHistory(was_complete=it.was_complete, usual=it.usual)
+            for key, it in learned.probes.items()
+        }
+        return memory
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Send the probes that are due, and return what all probes show."""
         if not context.system_map.hosts:
             raise CheckUnavailableError("the map of this machine has not been read")
-        if context.system_map is not self._map:
+        if self._read_visits(context) or context.system_map is not self._map:
             self._follow(context)
         pids = {it.name: it.pids for it in context.services}
         deadline_s = time.monotonic() + (self._probe_timeout_s if context.once else 0)
@@ -108,16 +168,21 @@ class SiteCollector(Collector):
             self._record(context, pids)
             if not started or time.monotonic() >= deadline_s:
                 break
-        sites = tuple(self._health(it, context.now_ms) for it in self._pages)
+        sites = tuple(self._health(it, context) for it in self._pages)
+        self.probed = {
+            site.name: self._probed(site, once=context.once)
+            for site, pages in self._pages.items()
+            if pages
+        }
         states = {
-            key: (it.has_worked, it.was_complete, it.is_down)
+            key: (it.has_worked, it.was_complete, it.is_down, bool(it.usual), it.changed_ms)
             for key, it in self._memory.probes.items()
         }
         self._file.save(self._memory, states, context.now_ms)
         return CollectorResult(
             tuple(self._findings(context, pids)),
-            unavailable=tuple(self._unavailable()),
-            sites=sites,
+            unavailable=tuple(self._unavailable(context)),
+            sites=tuple(self._with_doubts(sites)),
         )
 
     def close(self) -> None:
@@ -125,10 +190,31 @@ class SiteCollector(Collector):
         if self._targets:
             self._file.save(self._memory, None, 0)
 
+    def _read_visits(self, context: CheckContext) -> bool:
+        """Update the pages that visitors commonly get, and return whether they have changed."""
+        if self._visits is None:
+            return False
+        self._visits.has_run.wait(LOGS_WAIT_S if context.once else 0)
+        self._common, memory, before = self._visits.common_pages, self._memory, self._visited
+        self._visited = {}
+        for site in context.system_map.sites:
+            chosen, common = memory.visited.get(site.name, {}), self._common.get(site.name, ())
+            if paths := visited_paths(site, chosen, common, memory.probes, context.now_ms):
+                self._visited[site.name] = paths
+                chosen |= {it: paths[it] for it in chosen if it in paths}
+        return _paths(before) != _paths(self._visited)
+
     def _follow(self, context: CheckContext) -> None:
         """Take the targets from a new map, and forget those that have left it."""
         self._map, memory = context.system_map, self._memory
-        self._pages = {it: page_targets(it, self._settings) for it in self._map.sites}
+        self._pages, memory.visited = {}, {}
+        for site in self._map.sites:
+            visited = self._visited.get(site.name, {})
+            pages = page_targets(site, self._settings, list(visited))
+            self._pages[site] = pages and [*pages, *backend_targets(site)]
+            memory.visited[site.name] = {
+                it.path: visited[it.path] for it in pages if it.path in visited
+            }
         checked = [it.name for it in context.services if it.health_url]
         checked += (name for pages in self._pages.values() for it in pages for name in it.callees)
         # A backend whose site the user does not want probed is left alone.
@@ -142,7 +228,7 @@ class SiteCollector(Collector):
             memory.backends[site.name] = tuple(it for it in site.callees if it in services)
             # Another name or path must not turn an outage into a problem that was always there.
             earlier = [memory.worked.pop(it, 0) for it in (site.name, *site.host_names)]
-            histories = [it for _, it in self._histories(site)]
+            histories = [it for page, it in self._counted(site) if not page.is_connection]
             if any(earlier) and histories and not any(it.has_worked for it in histories):
                 histories[0].has_worked = True
         memory.uptime = {it.name: memory.uptime.get(it.name) or Uptime() for it in self._pages}
@@ -153,7 +239,8 @@ class SiteCollector(Collector):
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
     ) -> list[Future[ProbeResult]]:
         now_ms, started = context.now_ms, list[Future[ProbeResult]]()
-        gap_ms = max(TRIGGER_GAP_MS, TRIGGER_GAP_PER_PROBE_MS * len(self._targets))
+        count = sum(isinstance(it, PortTarget) or it.is_requested for it in self._targets.values())
+        gap_ms = max(TRIGGER_GAP_MS, TRIGGER_GAP_PER_PROBE_MS * count)
         self._started_ms = self._started_ms or now_ms
         is_starting = 0 <= now_ms - self._started_ms < START_MS
         traced_until_s = time.monotonic() + 8 * TRACE_S
@@ -181,7 +268,7 @@ class SiteCollector(Collector):
                 continue
             self._events[key] = events
             self._running[key] = future = Future[ProbeResult]()
-            arguments = (future, target, pids.get(target.server, ()), history)
+            arguments = (future, target, pids, history)
             threading.Thread(target=self._probe, args=arguments, daemon=True).start()
             started.append(future)
             if time.monotonic() < traced_until_s:
@@ -193,16 +280,22 @@ class SiteCollector(Collector):
         if isinstance(target, PortTarget):
             return context.event_marker
         counts = self._traffic.failure_counts if self._traffic else {}
-        return context.event_marker, [
-            counts.get((target.server, it)) for it in ("", target.site.name)
-        ]
+        failures = [counts.get((target.server, it)) for it in ("", target.site.name)]
+        refused = {it.path for it in self._common.get(target.site.name, ()) if it.is_refused}
+        # The verdict on a refused page depends on the front page.
+        front = (
+            self._memory.probes[self._pages[target.site][0].key]
+            if refused and target.is_mount
+            else None
+        )
+        return context.event_marker, failures, refused, front and front.changed_ms
 
     def _trace(self, target: Target, probe: Future[ProbeResult], context: CheckContext) -> None:
         """Sample the backend's connections while it handles a probe."""
         if self._sample is None or isinstance(target, PortTarget) or target.site.is_ingress:
             return
         name, count = target.key, self._traces.get(target.key, 0)
-        if count >= TRACED_PROBES:
+        if count >= TRACED_PROBES or target.is_connection:
             return
         self._traces[name] = count + 1
         until_s = time.monotonic() + TRACE_S
@@ -213,18 +306,22 @@ class SiteCollector(Collector):
         self,
         future: Future[ProbeResult],
         target: Target,
-        pids: Sequence[int],
+        pids: Mapping[str, Sequence[int]],
         history: ProbeHistory,
     ) -> None:
         try:
+            if isinstance(target, PageTarget):
+                target = target._replace(usual=history.usual)
             if isinstance(target, PageTarget) and target.site.is_ingress:
                 future.set_result(self._probe_ingress(target, history))
                 return
-            pid = next(filter(network_of, pids), 0)
+            pid = next(filter(network_of, pids.get(target.server, ())), 0)
             if pid:
                 history.is_on_host = network_of(pid) == network_of("self")
             # On the host, the server may have been started outside its manager.
-            if not (pid or history.is_on_host):
+            if isinstance(target, PageTarget) and target.is_connection:
+                result = _backend_result(target, pid, pids)
+            elif not (pid or history.is_on_host):
                 result = ProbeResult(
                     f"{target.server} is not running", is_failure=True, is_connected=False
                 )
@@ -255,40 +352,101 @@ class SiteCollector(Collector):
                 self._denied.add(target.server)
                 continue
             self._denied.discard(target.server)
-            result = future.result()
+            result, history = future.result(), self._memory.probes[key]
+            if isinstance(target, PageTarget):
+                front = self._memory.probes.get(f"{target.site.name}/", history)
+                common = self._common.get(target.site.name, ())
+                result = weighed((target, history), result, front, common)
+                target = target.after(result.hops)
+            is_connection = isinstance(target, PageTarget) and target.is_connection
+            if is_connection and result.why_unchecked and not any(map(pids.get, target.callees)):
+                history.probed_ms = context.now_ms
+                continue  # It shows neither a failure nor a recovery.
             # A pod has no process on this machine, even while it works.
             is_local = isinstance(target, PortTarget) or not target.site.is_ingress
-            self._memory.probes[key].add(
+            history.add(
                 result,
                 context.now_ms,
                 is_certain=is_local
+                and not is_connection
                 and result.is_connected
                 and any(pids.get(it) == () for it in target.callees),
-                is_proof=isinstance(target, PortTarget) or not target.has_no_backend,
+                is_proof=isinstance(target, PortTarget)
+                or is_connection
+                or not target.has_no_backend,
             )
 
-    def _histories(self, site: Site) -> list[tuple[PageTarget, ProbeHistory]]:
-        pages = ((it, self._memory.probes[it.key]) for it in self._pages[site])
-        return [(it, past) for it, past in pages if past.was_complete or not it.is_mount]
+    def _histories(self, site: Site) -> list[Page]:
+        return [(it, self._memory.probes[it.key]) for it in self._pages[site]]
 
-    def _health(self, site: Site, now_ms: int) -> SiteHealth:
-        health, uptime = site_health(site, self._histories(site)), self._memory.uptime[site.name]
+    def _counted(self, site: Site, *, once: bool = False) -> list[Page]:
+        return counted_pages(self._histories(site), once=once)
+
+    def _probed(self, site: Site, *, once: bool) -> ProbedSite:
+        pages = self._counted(site, once=once)
+        requested = [it for it in pages if not it[0].is_connection]
+        page, history = deciding_page(requested, once=once) or requested[0]
+        return ProbedSite(
+            page._replace(usual=history.usual),
+            history.result,
+            tuple(it for it, past in pages if it.is_connection and past.is_down),
+            tuple(it.path for it, past in pages if past.result and past.result.is_complete),
+        )
+
+    def _health(self, site: Site, context: CheckContext) -> SiteHealth:
+        health = site_health(site, self._counted(site, once=context.once), once=context.once)
+        uptime, logged = (
+            self._memory.uptime[site.name],
+            self._visits.findings if self._visits else (),
+        )
         if health.has_worked:
-            self._memory.worked[site.name] = now_ms
+            self._memory.worked[site.name] = context.now_ms
         if site.proxy in self._denied:
             health = SiteHealth(site.name, detail="only root can probe it")
-        if health.state is not Availability.UNKNOWN:
-            uptime.add(now_ms, is_up=health.state is Availability.UP)
+        failure = visitors_failure(site, self._histories(site), logged)
+        if failure and health.state is not Availability.DOWN:
+            health = replace(health, detail=f"{health.detail}; {failure}", is_degraded=True)
+        is_known = health.is_degraded or health.state is not Availability.UNKNOWN
+        if is_known:
+            uptime.add(context.now_ms, is_up=health.state is Availability.UP and not failure)
+        elif uptime.at_ms:
+            uptime.at_ms = context.now_ms
         counts = self._traffic.site_requests if self._traffic else {}
         requests, failed = counts.get(site.name, (None, 0))
-        return replace(
-            health, availability_permille=uptime.permille, requests=requests, failed=failed
+        permille = uptime.permille if is_known else None
+        return replace(health, availability_permille=permille, requests=requests, failed=failed)
+
+    def _with_doubts(self, sites: Sequence[SiteHealth]) -> Iterator[SiteHealth]:
+        """Mark the sites that may have the failed requests which no site's probe explains."""
+        logged, pairs = (
+            self._visits.findings if self._visits else (),
+            list(zip(self._pages, sites, strict=True)),
         )
+        explained = {
+            site.proxy
+            for site, it in pairs
+            if it.is_degraded or (it.state is Availability.DOWN and it.has_worked)
+        }
+        for site, it in pairs:
+            is_possible = site.callees and it.requests is None and site.proxy not in explained
+            if (
+                is_possible
+                and it.state is Availability.UP
+                and has_unattributed_failure(site, logged)
+            ):
+                detail = f"{it.detail}; requests fail in a log that it shares with other sites"
+                yield replace(it, detail=detail, availability_permille=None, is_doubted=True)
+            else:
+                yield it
 
     def _findings(
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
     ) -> Iterator[CheckFinding]:
-        failing = filter(None, (failing_page(self._histories(it)) for it in self._pages))
+        failing: list[Page] = []
+        for pages in (self._counted(it, once=context.once) for it in self._pages):
+            if (worst := failing_page(pages)) and not is_minor(worst, pages):
+                failing.append(worst)
+            yield from site_warnings(pages, once=context.once)
         yield from separated(
             [
                 (site_finding(page, it, it.result, once=context.once), it)
@@ -310,7 +468,19 @@ class SiteCollector(Collector):
             ):
                 yield port_finding(target, history, history.result, once=context.once)
 
-    def _unavailable(self) -> Iterator[CollectorStatus]:
+    def _unavailable(self, context: CheckContext) -> Iterator[CollectorStatus]:
+        # These name no check, because the findings about all other sites can still clear.
+        for name, (_, result, *_) in self.probed.items():
+            if result is not None and result.why_unchecked:
+                error = (
+                    f"{result.why_unchecked}. Only connections to its proxy and backends are tested"
+                )
+                yield CollectorStatus(name=f"site {name}", checks=(), error=error)
+        # The settings may be for a site on another node.
+        for it in () if context.peers.hosts or self._map.is_partial else self._settings:
+            if it.name != "*" and not any(map(it.names, self._pages)):
+                error = f'no site is named "{it.name}". Use a name that `status` or `connect` shows'
+                yield CollectorStatus(name=f"[[checks.site]] {it.host}", checks=(), error=error)
         for name in sorted(self._denied):
             error = "its network namespace cannot be entered"
             yield CollectorStatus(
@@ -320,3 +490,20 @@ class SiteCollector(Collector):
                 error=error,
                 permission="root",
             )
+
+
+def _paths(visited: Mapping[str, Mapping[str, int]]) -> set[tuple[str, str]]:
+    return {(site, it) for site, paths in visited.items() for it in paths}
+
+
+def _backend_result(target: PageTarget, pid: int, pids: Mapping[str, Sequence[int]]) -> ProbeResult:
+    if not pid:
+        return not_checked(f"{target.server} is not running")
+    # The route may be that of a second proxy, in a container behind the first.
+    others = (it for it in target.site.callees if it not in target.callees)
+    further = [it for name in others for it in pids.get(name, ())[:1]]
+    further = [it for it in further if network_of(it) and network_of(it) != network_of(pid)]
+    result = probe_backend(target, (pid, *further[:MAX_FURTHER_PROXIES]))
+    if result.why_unchecked and target.callees and all(pids.get(it) == () for it in target.callees):
+        return ProbeResult(f"{target.callees[0]} is not running", is_failure=True)
+    return result

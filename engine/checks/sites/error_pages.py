@@ -4,7 +4,11 @@ import re
 import zlib
 
 MAX_BODY_BYTES, EXAMINED_BYTES = 1 << 20, 8 << 10
-_FATAL_START = re.compile(rb"\s*(?:<br ?/?>\s*)?(?:<b>)?(?:fatal|parse) error(?:</b>)?: ")
+_FATAL_START = re.compile(
+    rb"(?:\s|<br ?/?>|(?:<b>)?(?:php )?(?:warning|notice|deprecated|strict standards)(?:</b>)?: .*)*+"
+    rb"(?:<b>)?(?:php )?(?:fatal|parse) error(?:</b>)?: "
+)
+"""PHP's own format for a fatal error, after any number of its lesser messages."""
 _HEAD = re.compile(rb"(?s)(?:<!--.*?-->|<script.*?</script>|(?!<(?:!--|script|title|body|svg)).)*")
 """Everything before a document's own title, which is in no comment, script or picture."""
 _ERROR_TITLE = re.compile(
@@ -42,11 +46,12 @@ def is_error_page(body: bytes, content_type: str) -> bool:
     if not is_html:
         return False
     head = _HEAD.match(start)
-    if _FATAL_START.match(start) or (head and _ERROR_TITLE.match(start, head.end())):
+    if _FATAL_START.match(body) or (head and _ERROR_TITLE.match(start, head.end())):
         return True
     if (found := _ERROR_DOCUMENT.search(end) or _FATAL_END.search(end)) is None:
         return False
     # The error must follow the start of the page, and precede its end.
     before = body[: len(body) - len(end) + found.start()]
-    is_cut_off = b"</title>" in before and b"</html>" not in before
+    has_begun = b"</title>" in before or found.re is _FATAL_END
+    is_cut_off = has_begun and b"</html>" not in before
     return is_cut_off and b"</script>" not in end[found.end() :]

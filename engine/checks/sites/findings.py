@@ -3,9 +3,12 @@
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_DOWN, SITE_REMOVED
+from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_CHANGED, SITE_DOWN, SITE_REMOVED
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
+from engine.checks.sites.request_rules import is_script_handler
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
@@ -19,20 +22,46 @@ Page = tuple[PageTarget, ProbeHistory]
 
 def failing_page(pages: Sequence[Page]) -> Page | None:
     """Return the page whose failure matters most: a new one, and an error before a refusal."""
-    down = (it for it in pages if it[1].is_down)
     return max(
-        down,
-        key=lambda it: (it[1].has_worked, bool(it[1].result and it[1].result.is_failure)),
+        (it for it in pages if it[1].is_down),
+        key=lambda it: (
+            it[1].has_worked,
+            not is_minor(it, pages),
+            not it[0].is_connection,
+            bool(it[1].result and it[1].result.is_failure),
+        ),
         default=None,
     )
 
 
-def _deciding_page(pages: Sequence[Page]) -> Page | None:
+def is_minor(page: Page, pages: Sequence[Page]) -> bool:
+    """Check whether visitors may not need a backend that accepts no connection."""
+    (target, history), route = page, page[0].route
+    if route is None or not target.is_connection:
+        return False
+    own = [
+        past.result
+        for it, past in pages
+        if it.is_requested and past.result
+        if it.after(past.result.hops).upstreams == route.upstreams
+    ]
+    if (route.is_restricted and not own) or route.path.startswith("internal"):
+        return True
+    # The proxy may not have loaded the configuration that names this address.
+    is_served = any(it.is_complete and it.status == 200 for it in own) and not route.is_cached
+    return not history.has_worked and (is_served or is_script_handler(route))
+
+
+def deciding_page(pages: Sequence[Page], *, once: bool = False) -> Page | None:
     """Return the page that shows the site's state: a new failure, else a success, else any other."""
-    if (failing := failing_page(pages)) and failing[1].has_worked:
+    failing = failing_page(pages)
+    failing = None if failing is None or is_minor(failing, pages) else failing
+    if failing and (failing[1].has_worked or once):
         return failing
-    served = (it for it in pages if it[1].result and it[1].result.is_complete)
-    return next(served, failing) or next((it for it in pages if it[1].result), None)
+    results = [(it, it[1].result) for it in pages if it[1].result and not it[0].is_connection]
+    doubtful = (it for it, result in results if result.change or result.is_unusable)
+    served = (it for it, result in results if result.is_complete)
+    return next(doubtful, None) or next(served, failing) or next((it for it, _ in results), None)
 
 
 def removal_findings(
@@ -61,9 +90,9 @@ def retired_sites(
             yield name
 
 
-def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:
+def site_health(site: Site, pages: Sequence[Page], *, once: bool = False) -> SiteHealth:
     """Return what the probes show about ``site``. A refused request shows no working application."""
-    page = _deciding_page(pages)
+    page = deciding_page(pages, once=once)
     if page is None or (result := page[1].result) is None:
         why = "not probed yet" if pages else "its probe is turned off"
         return SiteHealth(
@@ -73,12 +102,13 @@ def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:
             else f"{site.proxy} does not listen for it",
         )
     target, history = page
-    state = Availability.UP if result.is_complete else Availability.UNKNOWN
-    others = (
+    others = [
         f"; {it.path}: {past.result.detail}"
         for it, past in pages
         if past.is_down and past.result and it != target
-    )
+    ]
+    is_proven = result.is_complete and not (others or result.change)
+    state = Availability.UP if is_proven else Availability.UNKNOWN
     return SiteHealth(
         site.name,
         Availability.DOWN if history.is_down else state,
@@ -93,7 +123,11 @@ def site_health(site: Site, pages: Sequence[Page]) -> SiteHealth:
 def site_finding(
     target: PageTarget, history: ProbeHistory, result: ProbeResult, *, once: bool
 ) -> CheckFinding:
-    """Describe a page that is down. The finding's service is the backend, if there is only one."""
+    """Describe a page that is down. The finding's service is the backend, if there is only one.
+
+    Its ``limit`` is the usual size if only the comparison with the usual page shows the outage.
+    """
+    target = target.after(result.hops)
     site, route = target.site, target.route
     # A proxy that looks for files refuses a request by itself.
     is_passed_on = result.is_connected and not (
@@ -108,7 +142,7 @@ def site_finding(
     elif route is not None and route.directory and result.is_connected:
         origin = f"; {site.proxy} serves it from {route.directory}"
     options = (
-        "-skL" if result.status == 200 else "-skI"
+        "-skL" if result.status == 200 or result.hops else "-skI"
     )  # Only an error page's text shows the error.
     command: tuple[str, ...] = ("curl", options, "--connect-to", f"::{site.address}", target.url)
     request = f"GET {target.path}"
@@ -116,6 +150,10 @@ def site_finding(
         namespace, _, name = site.proxy.rpartition(" ")[2].partition("/")
         command = ("kubectl", "--namespace", namespace, "describe", "ingress", name)
         request = f"route {target.path}"
+    if not target.is_requested or target.why_unchecked:
+        request = f"route {target.path}"
+    if target.is_connection or target.why_unchecked:  # A printed request could be an action too.
+        command = ("ss", "-lxp" if any(it.path for it in target.upstreams) else "-ltnp")
     return CheckFinding(
         check=SITE_DOWN.id,
         severity=_severity(history, once=once),
@@ -125,9 +163,36 @@ def site_finding(
         service=backends[0] if len(backends) == 1 else "" if site.is_ingress else site.proxy,
         affected=tuple(backends) if len(backends) > 1 else (),
         value=result.status,
+        limit=max(1, history.usual.size) if result.change and history.usual else 0,
         since_ms=history.since_ms,
         site=site.name,
     )
+
+
+def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding]:
+    """Yield what is suspect about a site that is not known to be down."""
+    if (failing := failing_page(pages)) and is_minor(failing, pages) and failing[1].result:
+        target, history = failing
+        finding = site_finding(target, history, failing[1].result, once=once)
+        yield replace(
+            finding,
+            severity=min(finding.severity, FindingSeverity.WARNING),
+            summary=f"A backend of {target.site.name} is unreachable "
+            f"(route {target.path}: {failing[1].result.detail}).",
+        )
+    page = deciding_page(pages, once=once)
+    if page is None or page[1].is_down or (result := page[1].result) is None:
+        return
+    target, history = page
+    has_changed = result.change and (once or history.probed_ms > history.changed_ms > 0)
+    if has_changed or (result.is_unusable and once and not failing):
+        yield replace(
+            site_finding(target, history, result, once=once),
+            check=(SITE_CHANGED if has_changed else SITE_DOWN).id,
+            severity=FindingSeverity.WARNING,
+            summary=f"{target.site.name} may be broken (GET {target.path}: {result.detail}).",
+            since_ms=0,
+        )
 
 
 def port_finding(

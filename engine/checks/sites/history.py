@@ -5,6 +5,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.checks.sites.page_shapes import PageChange, PageShape, updated_shape
+
 INTERVAL_MS, RETRY_MS, DOWN_INTERVAL_MS, KNOWN_PROBLEM_INTERVAL_MS = 30_000, 1_500, 5_000, 300_000
 CONFIRM_MS = 5_000
 """Failures must last this long, so that a reload or a single error opens no incident."""
@@ -16,6 +18,8 @@ MAX_GAP_MS = 120_000
 HOUR_MS = 3_600_000
 REDIRECT_LOOP = "a redirect loop"
 MAX_DEPARTED, DEPARTED_KEPT_MS = 256, 7 * 24 * HOUR_MS
+RELEARN_MS, RELEARN_COLLAPSED_MS = 900_000, 24 * HOUR_MS
+"""After this time, a page that has changed, or that has collapsed, is the usual one."""
 
 
 class ProbeResult(NamedTuple):
@@ -32,6 +36,16 @@ class ProbeResult(NamedTuple):
     latency_ms: int = 0
     is_unfinished: bool = False
     """Whether the HTML stops before its end. A minified page may do so on purpose."""
+    hops: tuple[str, ...] = ()
+    """The paths to which redirects have led. The result is that of the last one."""
+    is_timeout: bool = False
+    is_denied: bool = False
+    """Whether the server has refused or dropped this client. It may still serve its visitors."""
+    is_unusable: bool = False
+    """Whether the response is suspect even if the page is not known to have worked."""
+    why_unchecked: str = ""
+    change: PageChange = PageChange.NONE
+    shape: PageShape | None = None
 
 
 class ProbeHistory(msgspec.Struct, omit_defaults=True):
@@ -54,6 +68,9 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     """When the last complete response arrived."""
     outage_of: str | None = None
     """The ``CheckFinding.outage_of`` of the current outage, once that is decided."""
+    usual: PageShape | None = None
+    changed_ms: int = 0
+    """Since when the page has differed from ``usual``."""
 
     def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
         """Record a result.
@@ -64,6 +81,9 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
             is_certain: Whether a failure needs no time to be believed, as if the backend is dead.
             is_proof: Whether a success comes from the target, and not from a default site.
         """
+        self._learn(result, now_ms, is_proof=is_proof)
+        result = result._replace(shape=None)
+        self.was_complete &= not result.why_unchecked
         fails = result.is_failure or (result.is_missing and self.was_complete)
         if self.is_down and self.was_complete and not (fails or result.is_complete):
             self.probed_ms, self.contrary = now_ms, 0
@@ -84,6 +104,16 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
         if not fails and (is_proof or now_ms - self.since_ms >= NEW_OUTAGE_MS):
             self.has_worked = True
             self.was_complete |= result.is_complete
+
+    def _learn(self, result: ProbeResult, now_ms: int, *, is_proof: bool) -> None:
+        if result.shape is None or not (is_proof or self.has_worked):
+            return
+        if not result.change:
+            self.usual, self.changed_ms = updated_shape(self.usual, result.shape), 0
+            return
+        self.changed_ms = self.changed_ms or now_ms
+        if now_ms - self.changed_ms >= (RELEARN_COLLAPSED_MS if result.is_failure else RELEARN_MS):
+            self.usual, self.changed_ms = result.shape, 0
 
     @property
     def is_known_problem(self) -> bool:
@@ -133,6 +163,8 @@ class ProbeMemory(msgspec.Struct, omit_defaults=True):
     """For each site that has worked, when it was last on the map."""
     backends: dict[str, tuple[str, ...]] = {}
     """For each site, the monitored services to which the proxy passed its requests."""
+    visited: dict[str, dict[str, int]] = {}
+    """For each site, the probed pages that visitors commonly get, with the time of the last visit."""
 
     def follow(self, keys: Collection[str], now_ms: int) -> None:
         """Keep a history for each of ``keys``, and for a while for those that have left the map."""

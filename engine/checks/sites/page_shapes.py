@@ -16,7 +16,7 @@ from msgspec.structs import replace
 MAX_TAGS, MAX_PARTS = 20_000, 256
 MAX_LAYOUT_REPEATS = 2
 """An element that occurs more often belongs to a list, which may become empty."""
-MIN_LOST_PARTS, MIN_LOST_SHARE = 12, 0.4
+MIN_LOST_PARTS, MIN_LOST_SHARE = 12, 1 / 3
 MAX_NOTICE_TAGS, MAX_NOTICE_BYTES = 40, 600
 """The limits for the elements and the visible text of a page that is only a notice."""
 MAX_SHELL_BYTES = 150
@@ -100,9 +100,12 @@ def compare_shapes(usual: PageShape, page: PageShape) -> PageChange:
         and 2 * page.size <= usual.size
     )
     is_rebuilt = 3 * len(before & after) <= 2 * len(before | after)
-    if not (is_stripped or is_notice or (is_renamed and (is_rebuilt or 2 * page.size < usual.size))):
+    if not (
+        is_stripped or is_notice or (is_renamed and (is_rebuilt or 2 * page.size < usual.size))
+    ):
         return PageChange.NONE
-    if page.assets - usual.assets or (page.has_script and page.text_size < MAX_SHELL_BYTES):
+    is_shell = page.has_script and page.text_size < MAX_SHELL_BYTES and not is_renamed
+    if page.assets - usual.assets or is_shell:
         return PageChange.REDESIGNED
     has_collapsed = page.path == usual.path and (is_stripped or (is_notice and is_renamed))
     return PageChange.COLLAPSED if has_collapsed else PageChange.REPLACED

@@ -1,33 +1,35 @@
-"""Decides what to probe on a map. Paths come from configuration, never from visitors. No I/O."""
+"""Decides which pages of a map are requested, and which ports are tested by a connection. No I/O."""
 
-import posixpath
 import re
 from collections.abc import Collection, Iterator, Sequence
-from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.checks.sites.page_shapes import PageShape
+from engine.checks.sites.request_rules import (
+    has_unknown_target,
+    is_script_handler,
+    own_upstreams,
+    serving_route,
+    why_private,
+    why_unreachable,
+)
 from engine.checks.sites.settings import MAX_PATHS, SiteConfig
+from engine.host.effects import RequestTest
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind, pattern_scope
+from engine.topology.proxy.model import Address, RouteKind, host_names
 
 GREETING_PORTS = frozenset({21, 24, 25, 110, 143, 587})
 """FTP, LMTP, SMTP, POP3 and IMAP, whose servers speak first."""
 FIRST_EPHEMERAL_PORT = 32_768
 _COUNTED_PORTS = frozenset({22, 2222, 3306, 5005, 5678, 5900, 5901, 9229})
 """SSH, MySQL, VNC and debuggers, which count or mind a connection without a handshake."""
-_ANCHORED_PREFIX = re.compile(r"~\*? \^(/[\w/-]+)")
-_SCRIPT_SUFFIXES = frozenset({".cgi", ".fcgi", ".php", ".pl", ".py", ".sh"})
-_ACTION = re.compile(
-    r"(?i)hook|deploy|build|cron|trigger|callback|notify|logout|purge|flush|clear|reset|restart"
-    r"|reload|update|sync|backup|delete|shutdown|well-known|\b(?:run|pull|ping|stop|start)\b"
+_STANDARD_CHECK = re.compile(
+    r"(?:= ?|~\*? \^)?(/api/?|(?:/[\w-]+){0,2}/(?:health(?:z|check)?|livez|readyz)/?)"
 )
-_PROGRAM_ACTION = re.compile(
-    _ACTION.pattern + r"|reboot|poweroff|halt|wake|send|install|upgrade|migrat|clean|import|export"
-)
-"""The same for a single program, which any request runs."""
+"""A route for a conventional health check, or for the index of a site's API."""
 
 
 class PageTarget(NamedTuple):
@@ -38,13 +40,35 @@ class PageTarget(NamedTuple):
     route: Route | None
     """The route that most likely serves the page."""
     is_mount: bool = False
-    """Whether only files suggest an application there. Its results count once it has served a page."""
+    """Whether the path may have no page. Its results count once it has served one."""
     is_requested: bool = True
-    """False if only the endpoints of an Ingress's route are checked."""
+    """False if only the route's upstreams are tested, by a connection or by an Ingress's endpoints."""
+    reason: RequestTest = RequestTest.FRONT_PAGE
+    why_unchecked: str = ""
+    """Why the page is not requested. Only the proxy's port is then tested."""
+    is_additional: bool = False
+    """Whether another page already probes the same application."""
+    compares_content: bool = True
+    usual: PageShape | None = None
+
+    @property
+    def is_connection(self) -> bool:
+        """Whether the probe is a connection to the route's upstreams."""
+        return not (self.is_requested or self.site.is_ingress)
+
+    @property
+    def upstreams(self) -> tuple[Address, ...]:
+        return self.route.upstreams if self.route else ()
 
     @property
     def key(self) -> str:
+        if self.is_connection:
+            return " ".join((self.site.name, *map(str, self.upstreams)))
         return f"{self.site.name}{self.path}"
+
+    def after(self, hops: Sequence[str]) -> "PageTarget":
+        """Return this page with the route to which its redirects have led."""
+        return self._replace(route=serving_route(self.site, hops[-1])) if hops else self
 
     @property
     def server(self) -> str:
@@ -81,14 +105,21 @@ class PortTarget(NamedTuple):
         return f"{self.server} port {self.address.port}"
 
 
-def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]:
-    """Return the front page of ``site``, and the prefix of each further backend or mounted application."""
+def page_targets(
+    site: Site, settings: Sequence[SiteConfig], visited: Sequence[str] = ()
+) -> list[PageTarget]:
+    """Return the pages that the user names, or else the front page, health checks and visited pages.
+
+    ``visited`` holds the paths that outside visitors commonly get, in the order of preference.
+    """
     if site.address is None and not site.is_ingress:
         return []
-    for it in settings:
-        if any(fnmatchcase(name, it.name.lower()) for name in (site.name, *site.host_names)):
-            return [PageTarget(site, path, _route_of(site, path)) for path in it.paths]
-    pages = _entry_pages(site) if site.address else []
+    if own := next((it for it in settings if it.names(site)), None):
+        if site.name_patterns and not site.host_names:
+            site = replace(site, host_names=host_names([own.host.partition(":")[0]]))
+        named = (_page(site, it, RequestTest.NAMED_BY_USER) for it in own.paths)
+        return [it._replace(compares_content=own.compare_content) for it in named]
+    pages = _default_pages(site, visited) if site.address else []
     # The endpoints of an Ingress's other backends need no request.
     for route in site.routes if site.is_ingress else ():
         if all(
@@ -99,69 +130,58 @@ def page_targets(site: Site, settings: Sequence[SiteConfig]) -> list[PageTarget]
     return pages
 
 
-def _entry_pages(site: Site) -> list[PageTarget]:
-    front = _route_of(site, "/")
-    found = {front.upstreams if front else (): PageTarget(site, "/", front)}
-    mounts: dict[str, PageTarget] = {}
-    for route in sorted(site.routes, key=lambda it: len(it.path)):
-        path = _entry_path(route.path, has_front=bool(front and front.upstreams))
-        if _is_mount(route):
-            if _is_worth_probing(route, path, front):
-                mounts.setdefault(route.path, PageTarget(site, route.path, route, is_mount=True))
-        elif route.upstreams and path and all(it.path != path for it in found.values()):
-            found.setdefault(route.upstreams, PageTarget(site, path, route))
-    # Within the limit, each backend gets one probe before any gets a second.
-    further = []
-    for target in mounts.values():
-        upstreams = target.route.upstreams if target.route else ()
-        if any(it.path == target.path for it in found.values()):
+def _page(site: Site, path: str, reason: RequestTest) -> PageTarget:
+    route = serving_route(site, path)
+    return PageTarget(site, path, route, reason=reason, why_unchecked=why_unreachable(site, route))
+
+
+def _default_pages(site: Site, visited: Sequence[str]) -> list[PageTarget]:
+    front = _page(site, "/", RequestTest.FRONT_PAGE)
+    if not (front.why_unchecked or "/" in visited):
+        rewritten = "its front page leads to a fixed endpoint" * has_unknown_target(front.route)
+        front = front._replace(why_unchecked=why_private(site, front.route) or rewritten)
+    common = (_page(site, it, RequestTest.VISITED_PAGE) for it in visited if it != "/")
+    pages, additional = [front], list[PageTarget]()
+    for page in (*_health_checks(site), *(it._replace(is_mount=True) for it in common)):
+        if page.why_unchecked or why_private(site, page.route) or not _has_application(page.route):
             continue
-        if upstreams in found:
-            further.append(target)
-        else:
-            # Nothing else checks this backend, and an API may refuse every probe while it works.
-            found[upstreams] = target._replace(is_mount=not upstreams)
-    return [*found.values(), *further][:MAX_PATHS]
+        if all(it.why_unchecked or _application(it) != _application(page) for it in pages):
+            pages.append(page)
+        elif page.is_mount and all(it.path != page.path for it in pages):
+            additional.append(page._replace(is_additional=True))
+    # A front page often works without the application's data, so one more page is probed.
+    return [*pages, *additional[:1]][:MAX_PATHS]
 
 
-def _is_mount(route: Route) -> bool:
-    """Check whether ``route`` runs the scripts of a directory, or an embedded application, below a prefix."""
-    has_scripts = route.is_embedded or bool(route.upstreams and route.directory)
-    return has_scripts and route.path.startswith("/") and route.path != "/"
+def _has_application(route: Route | None) -> bool:
+    return route is not None and (route.kind is RouteKind.UPSTREAM or route.is_embedded)
 
 
-def _is_worth_probing(mount: Route, entry_path: str, front: Route | None) -> bool:
-    """Check whether a mount is an application of its own, at which a GET is no action."""
-    is_front = front is not None and front.path == "/" and replace(mount, path="/") == front
-    program, suffix = posixpath.splitext(posixpath.basename(mount.directory.rstrip("/")))
-    is_program = suffix in _SCRIPT_SUFFIXES or (mount.is_embedded and suffix != ".wsgi")
-    is_action = _ACTION.search(mount.path) or (
-        is_program and (suffix == ".sh" or _PROGRAM_ACTION.search(f"{mount.path} {program}"))
-    )
-    return bool(entry_path or mount.is_embedded) and not (is_front or is_action)
+def _application(page: PageTarget) -> object:
+    return page.upstreams, page.route and page.route.directory
 
 
-def _entry_path(path: str, *, has_front: bool) -> str:
-    """Return the path at which an application is mounted, or "" if a GET there may be an action."""
-    if found := _ANCHORED_PREFIX.fullmatch(path):
-        path = found[1]
-    is_mount = path.endswith("/") or path == "/api" or (path.count("/") == 1 and not has_front)
-    return path if path.startswith("/") and is_mount and not _ACTION.search(path) else ""
+def _health_checks(site: Site) -> Iterator[PageTarget]:
+    for route in site.routes:
+        # A declared path is the upstream's own, and the proxy may remove a prefix.
+        prefix = route.path.rstrip("/") if route.upstream_path == "/" else ""
+        paths = [prefix + route.health_path] if route.health_path else []
+        if found := _STANDARD_CHECK.fullmatch(route.path):
+            paths.append(found[1])
+        is_unchanged = route.upstream_path in ("", "/", *paths)
+        for path in paths if is_unchanged and route.upstreams else ():
+            page = _page(site, path, RequestTest.HEALTH_CHECK)
+            if path.startswith("/") and page.route == route:
+                yield page
 
 
-def _route_of(site: Site, path: str) -> Route | None:
-    matching = (it for it in site.routes if path.startswith(it.path))
-    route = max(matching, key=lambda it: (len(it.path), bool(it.upstreams)), default=None)
-    if route is not None and route.kind is not RouteKind.FILES:
-        return route
-    # The index file of a directory may be a script, which a pattern passes to a backend.
-    patterns = {
-        it.upstreams: it
-        for it in site.routes
-        if it.upstreams and it.directory and not it.path.startswith("/")
-        if path.startswith(pattern_scope(it.path))
-    }
-    return next(iter(patterns.values())) if len(patterns) == 1 else route
+def backend_targets(site: Site) -> list[PageTarget]:
+    """Return a test by connection for each group of upstreams, except those of third parties."""
+    found: dict[object, PageTarget] = {}
+    for it in sorted(site.routes, key=lambda it: (it.is_restricted, is_script_handler(it))):
+        if own_upstreams(it) and not site.is_ingress:
+            found.setdefault(it.upstreams, PageTarget(site, it.path, it, is_requested=False))
+    return list(found.values())
 
 
 def port_targets(system_map: SystemMap, checked: Collection[str]) -> Iterator[PortTarget]:

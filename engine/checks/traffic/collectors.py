@@ -19,8 +19,9 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.sites.visited_pages import VisitedPage, VisitedPages
 from engine.checks.traffic.catalogue import CHECKS
-from engine.checks.traffic.clients import is_own_probe
+from engine.checks.traffic.clients import ClientResolver, is_own_probe
 from engine.checks.traffic.coverage import unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
 from engine.checks.traffic.findings import (
@@ -61,6 +62,7 @@ SEARCH_INTERVAL_MS = 30_000
 QUICK_SEARCH_INTERVAL_MS = 3_000
 SAMPLING_SHOWN_MS = 60_000
 SITE_SPAN_MS = 300_000
+RANK_PAGES_MS = 3_000
 BLOCK_KEPT_MS = 5_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
@@ -171,7 +173,12 @@ class TrafficCollector(Collector):
         self._counted_bin = -1
         self._counted_elsewhere: Collection[str] = ()
         self._blocks: dict[tuple[str, str], tuple[int, ClientBlock | str]] = {}
-        # Any thread may read these two, because they are replaced and never changed.
+        self._visited = VisitedPages(ClientResolver(settings.trusted_proxies).address_of)
+        self._ranked_ms = -RANK_PAGES_MS
+        self.has_run = threading.Event()
+        # Any thread may read these four, because they are replaced and never changed.
+        self.common_pages: Mapping[str, Sequence[VisitedPage]] = {}
+        self.findings: tuple[CheckFinding, ...] = ()
         self.site_requests: Mapping[str, tuple[int, int]] = {}
         """The visitors' requests and failures in five minutes, for each site that a log tells apart."""
         self.failure_counts: Mapping[tuple[str, str], int] = {}
@@ -192,8 +199,12 @@ class TrafficCollector(Collector):
             if self._counted_bin != context.now_ms // FINE_BIN_MS:
                 self._counted_bin = context.now_ms // FINE_BIN_MS
                 self.site_requests = self._count_by_site(context.now_ms)
+            if not 0 <= context.now_ms - self._ranked_ms < RANK_PAGES_MS:
+                self._ranked_ms, self.common_pages = context.now_ms, self._visited.common()
+            self.findings = self._distinct_findings(context.now_ms)
+            self.has_run.set()
             return CollectorResult(
-                self._distinct_findings(context.now_ms),
+                self.findings,
                 tuple(self._traffic()),
                 tuple(self._unavailable(context)),
                 routes=self._recent_routes(context.now_ms),
@@ -317,6 +328,11 @@ class TrafficCollector(Collector):
                 if site.host_names and log.path in site.access_logs:
                     found.setdefault(site.name, (0, 0))
         return found
+
+    def _note_pages(self, log: _Log, requests: list[Request], at_ms: int) -> None:
+        if requests:
+            own = {*self._fleet_addresses(), *(at for it in self._map.hosts for at in it.addresses)}
+            self._visited.add(at_ms, requests, log.writers, own)
 
     def _count_failures(self, log: _Log, requests: list[Request]) -> None:
         monitor = log.monitor
@@ -469,6 +485,7 @@ class TrafficCollector(Collector):
     ) -> None:
         log.has_backlog = bool(requests)
         log.attribute(requests, self._sites_of(log.service))
+        self._note_pages(log, requests, min(written_ms, context.now_ms))
         log.monitor.replay(requests, min(written_ms, context.now_ms))
         if context.once:
             recent = log.monitor.site.history.between(
@@ -490,6 +507,7 @@ class TrafficCollector(Collector):
         log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)
+        self._note_pages(log, requests, now_ms)
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
             self._add_totals(log.service, upstream, counts, weight)

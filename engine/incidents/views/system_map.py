@@ -206,9 +206,10 @@ def _site_rows(
     for site in system_map.sites:
         why = "no recent probe" if report else _STALE
         health = known.get(site.name) or SiteHealth(site.name, detail=why)
+        state = Availability.UNKNOWN if health.is_doubted else health.state
         yield SiteRow(
             name=site.name,
-            health=_HEALTH[health.state],
+            health=Health.WARN if health.is_degraded else _HEALTH[state],
             detail=health.detail,
             is_stale=site.name not in known,
             since_ms=health.since_ms,

@@ -12,9 +12,9 @@ import pytest
 
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.synthetic.read.certificates import CertificateCollector
-from engine.host.http_exchange import client_context
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import TrafficConfig
+from engine.host.http_exchange import client_context
 from tests.unit.checks.synthetic.servers import issue, presenting
 
 MODULES = Path("/usr/lib/apache2/modules")

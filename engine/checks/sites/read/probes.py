@@ -1,30 +1,31 @@
 """Sends one probe to a site or a port of this machine."""
 
+import errno
+import os
 import socket
 import time
-from contextlib import ExitStack, suppress
-from http import HTTPStatus
-from http.client import HTTPException, HTTPResponse
-from urllib.parse import SplitResult, quote, urljoin, urlsplit
+from collections.abc import Sequence
+from contextlib import suppress
 
-from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page, is_unfinished, page_text
-from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
+from engine.checks.mapping.read.settings import read_hosts_file
+from engine.checks.sites.browsing import Fetch, not_checked, visit_page
+from engine.checks.sites.error_pages import MAX_BODY_BYTES
+from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
-from engine.checks.synthetic.flows import USER_AGENT
-from engine.checks.synthetic.read.http import (
-    URL_CHARACTERS,
-    client_context,
-    ended_at,
-    failure_reason,
-)
-from engine.host.sockets import Endpoint, open_socket
-from engine.topology.model import Site
+from engine.core.net.host_names import is_address
+from engine.host.effects import ConnectionTest
+from engine.host.http_exchange import PageRequest, failure_reason
+from engine.host.http_messages import ExchangeFault, PageReply
+from engine.host.local import HOST, Endpoint
+from engine.host.processes import network_of, path_in_root
 from engine.topology.proxy.model import Address
 
 TIMEOUT_S = 10.0
 FIRST_GREETING_S = 1.0
 """How long a server on an unconventional port has to show that it greets its clients."""
-MAX_REDIRECTS = 4
+CONNECT_TIMEOUT_S, OPTIONAL_TIMEOUT_S = 3.0, 2.0
+MAX_UPSTREAMS, MAX_HOSTS = 16, 2
+_UNREACHABLE = (errno.ECONNREFUSED, errno.ENOENT, errno.ETIMEDOUT, errno.EHOSTUNREACH)
 _GOODBYES = {b"220": b"QUIT\r\n", b"+OK": b"QUIT\r\n", b"* OK": b"a LOGOUT\r\n"}
 
 
@@ -36,79 +37,92 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
     Raises:
         PermissionError: The proxy's network namespace cannot be entered.
     """
-    began_s, url, visited = time.monotonic(), urlsplit(target.url), list[SplitResult]()
-    deadline_s, has_cookies = began_s + timeout_s, False
-    while True:
-        visited.append(url)
-        answer = _exchange(target.site, url, network_pid, deadline_s)
-        if isinstance(answer, ProbeResult):
-            is_late = time.monotonic() >= deadline_s
-            return answer._replace(detail=f"no response in {timeout_s:g} s") if is_late else answer
-        response, text = answer
-        has_cookies |= "Set-Cookie" in response.headers
-        following = _redirect(response, url, target.site)
-        if following is None or following in visited or len(visited) > MAX_REDIRECTS:
+    began_s, site = time.monotonic(), target.site
+    if target.why_unchecked:
+        if error := _connection_error(site.address or Address(), network_pid):
+            return ProbeResult(os.strerror(error).lower(), is_failure=True, is_connected=False)
+        return not_checked(target.why_unchecked)
+    ended_s = began_s
+
+    def send(fetch: Fetch) -> PageReply:
+        nonlocal ended_s
+        if fetch.is_direct:
+            # Only the proxy's user may have access to the socket.
+            with suppress(OSError):
+                limit_s = min(timeout_s, OPTIONAL_TIMEOUT_S) if fetch.is_optional else timeout_s
+                return _send(target, fetch, network_pid, limit_s)
+            return PageReply()
+        reply = _send(target, fetch, network_pid, max(0.001, began_s + timeout_s - ended_s))
+        ended_s = time.monotonic()
+        is_late = reply.fault is ExchangeFault.TIMEOUT
+        return reply._replace(error=f"no response in {timeout_s:g} s") if is_late else reply
+
+    result = visit_page(target, send)
+    return result._replace(latency_ms=round(1_000 * (ended_s - began_s)))
+
+
+def _send(target: PageTarget, fetch: Fetch, network_pid: int, timeout_s: float) -> PageReply:
+    reply = PageReply(error="host name not resolved", is_connected=False)
+    has_preamble = target.site.has_proxy_protocol and not fetch.is_direct
+    for found in _endpoints(fetch.address, network_pid):
+        path = found.path and path_in_root(network_pid or os.getpid(), found.path)
+        request = PageRequest(
+            Endpoint(path=path) if path else found,
+            fetch.target,
+            fetch.headers,
+            timeout_s,
+            MAX_BODY_BYTES,
+            fetch.tls_name,
+            has_preamble,
+        )
+        reply = HOST.request_page(target.reason, request)
+        if reply.fault is not ExchangeFault.UNREACHABLE:
             break
-        url = following
-    status, is_loop = response.status, following in visited and not has_cookies
-    if status == HTTPStatus.OK and is_error_page(text, response.headers.get("Content-Type", "")):
-        return ProbeResult("an error page with HTTP 200", is_failure=True, status=status)
-    return ProbeResult(
-        REDIRECT_LOOP if is_loop else f"HTTP {status}",
-        is_failure=status >= 500 and status != 501,
-        is_complete=status < 400 and not is_loop,
-        is_missing=is_loop or status in (400, 403, 404, 421),
-        status=status,
-        latency_ms=round(1_000 * (time.monotonic() - began_s)),
-        is_unfinished=is_unfinished(text),
-    )
+    return reply
 
 
-def _redirect(response: HTTPResponse, url: SplitResult, site: Site) -> SplitResult | None:
-    """Return where a response redirects to, if that is on the same site."""
-    with suppress(ValueError):
-        if 300 <= response.status < 400 and (location := response.headers.get("Location")):
-            to = urlsplit(urljoin(url.geturl(), location))
-            is_own = to.hostname in (url.hostname, *site.host_names) and to.port in (None, url.port)
-            return to if is_own and to.scheme in (url.scheme, "https") else None
-    return None
+def _endpoints(address: Address, pid: int) -> list[Endpoint]:
+    """Return where process ``pid`` reaches ``address``, or nothing if that is not known."""
+    if address.path:
+        return [Endpoint(path=address.path, network_pid=pid)] * address.path.startswith("/")
+    hosts: Sequence[str] = (address.host,)
+    if address.host in ("localhost", "::1"):
+        # A container without IPv6 addresses still lists a socket for both families as "::".
+        hosts = ("::1", "127.0.0.1")
+    elif ":" not in address.host and not is_address(address.host):
+        hosts = read_hosts_file(pid).get(address.host, ()) if pid else ()
+        # A container has its own resolver.
+        if not hosts and (not pid or network_of(pid) == network_of("self")):
+            with suppress(OSError):
+                hosts = HOST.look_up(address.host)
+    return [Endpoint(host=it, port=address.port, network_pid=pid) for it in hosts[:MAX_HOSTS]]
 
 
-def _exchange(
-    site: Site, url: SplitResult, network_pid: int, deadline_s: float
-) -> tuple[HTTPResponse, bytes] | ProbeResult:
-    """Send one GET request, and return the response with its text, or the failure."""
-    path = quote((url.path or "/") + (f"?{url.query}" if url.query else ""), URL_CHARACTERS)
-    # A site that demands HTTPS but serves only HTTP is behind a CDN, which sends this header.
-    forwarded = "X-Forwarded-Proto: https\r\n" if url.scheme == "https" and not site.is_tls else ""
-    request = (
-        f"GET {path} HTTP/1.1\r\nHost: {url.netloc.rpartition('@')[2]}\r\nUser-Agent: {USER_AGENT}\r\n"
-        f"{forwarded}Accept: text/html,*/*\r\nAccept-Encoding: gzip\r\nConnection: close\r\n\r\n"
-    )
-    is_connected, body, left_s = False, b"", max(0.001, deadline_s - time.monotonic())
-    try:
-        with ExitStack() as stack:
-            link = stack.enter_context(_connect(site.address or Address(), network_pid, left_s))
-            stack.enter_context(ended_at(link, deadline_s))
-            if site.has_proxy_protocol:
-                link.sendall(b"PROXY UNKNOWN\r\n")
-            if site.is_tls:
-                link = stack.enter_context(
-                    client_context(verify=False).wrap_socket(link, server_hostname=url.hostname)
-                )
-            is_connected = True
-            link.sendall(request.encode())
-            response = stack.enter_context(HTTPResponse(link))
-            response.begin()
-            # A server logs an error if its client leaves early, but a stream has no end.
-            with suppress(OSError, HTTPException):
-                link.settimeout(1)
-                body = response.read(MAX_BODY_BYTES)
-    except PermissionError:
-        raise
-    except (OSError, HTTPException, ValueError) as error:
-        return ProbeResult(failure_reason(error), is_failure=True, is_connected=is_connected)
-    return response, page_text(body, response.headers.get("Content-Encoding", ""))
+def _connection_error(address: Address, pid: int) -> int | None:
+    """Return 0, the error number, or None if the result shows nothing about the server."""
+    error = None
+    for endpoint in _endpoints(address, pid):
+        if (number := HOST.test_socket(endpoint, CONNECT_TIMEOUT_S)) == 0:
+            return 0
+        error = number if number in _UNREACHABLE else error
+    return error
+
+
+def probe_backend(target: PageTarget, caller_pids: Sequence[int]) -> ProbeResult:
+    """Test whether any upstream of a route accepts connections. Nothing is sent.
+
+    ``caller_pids`` starts with the proxy, and continues with services that may be further proxies.
+    """
+    errors: list[int | None] = [None] * (len(target.upstreams) > MAX_UPSTREAMS)
+    for pid in caller_pids:
+        for address in target.upstreams[:MAX_UPSTREAMS]:
+            errors.append(_connection_error(address, pid))
+            if errors[-1] == 0:
+                return ProbeResult("its backend accepts connections")
+    if None in errors:
+        return not_checked("its backend's address cannot be tested from here")
+    reason = os.strerror(errors[0] or 0).lower()
+    return ProbeResult(f"{reason} at {target.upstreams[0]}", is_failure=True)
 
 
 def probe_port(
@@ -145,7 +159,7 @@ def probe_port(
 def _connect(address: Address, network_pid: int, timeout_s: float) -> socket.socket:
     endpoint = Endpoint(host=address.host, port=address.port, network_pid=network_pid)
     try:
-        return open_socket(endpoint, timeout_s)
+        return HOST.connect(ConnectionTest.GREETING, endpoint, timeout_s)
     except OSError as error:
         if address.host != "::1" or isinstance(error, TimeoutError):
             raise

@@ -17,10 +17,10 @@ from engine.checks.synthetic.flows import HttpRequest, StepError
 from engine.checks.synthetic.read import tls
 from engine.checks.synthetic.read.certificate_files import Replacement, find_replacement
 from engine.checks.synthetic.read.http import HttpSession
-from engine.host.http_exchange import client_context, failure_reason
 from engine.checks.synthetic.read.sites import tls_sites
 from engine.checks.synthetic.settings import origin_of
 from engine.core.net.host_names import is_address
+from engine.host.http_exchange import client_context, failure_reason
 
 MAX_ENDPOINTS = 1_000
 MAX_READS_PER_RUN = 64

@@ -13,7 +13,6 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Collect
 from engine.checks.synthetic import flows
 from engine.checks.synthetic.flows import HttpRequest, HttpResponse, StepError
 from engine.checks.synthetic.read.http import HttpSession
-from engine.host.http_exchange import client_context
 from engine.checks.synthetic.settings import (
     FlowConfig,
     SecretConfig,
@@ -23,6 +22,7 @@ from engine.checks.synthetic.settings import (
 )
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
+from engine.host.http_exchange import client_context
 
 RETRY_DELAY_S = 5.0
 """The wait before a failed flow is repeated. A restart of a service usually ends within it."""

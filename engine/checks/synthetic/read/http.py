@@ -2,11 +2,9 @@
 
 import socket
 import ssl
-import threading
 import time
 import zlib
-from collections.abc import Generator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from http.cookiejar import CookieJar
 from urllib.parse import quote, urlsplit
@@ -85,5 +83,3 @@ def _body_of(response: HTTPResponse) -> bytes:
     if response.headers.get("Content-Encoding", "").lower() in ("gzip", "deflate"):
         return zlib.decompressobj(zlib.MAX_WBITS | 32).decompress(body, MAX_BODY_BYTES)
     return body
-
-

@@ -1,0 +1,111 @@
+"""Weighs the results of a site's probes against what its visitors get. No I/O."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from engine.checks.model import CheckFinding
+from engine.checks.sites.browsing import not_checked
+from engine.checks.sites.findings import Page
+from engine.checks.sites.history import HOUR_MS, RELEARN_MS, ProbeHistory, ProbeResult
+from engine.checks.sites.page_shapes import PageChange
+from engine.checks.sites.request_rules import RESTRICTED
+from engine.checks.sites.targets import PageTarget
+from engine.checks.sites.visited_pages import VisitedPage
+from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS, UPSTREAM_ERRORS
+from engine.topology.model import Site
+
+VISITED_FOR_MS = 72 * HOUR_MS
+"""A page is probed for this long after its last visit, which covers a weekend."""
+MAX_CANDIDATES = 16
+LOG_DELAY_MS = 3_000
+_ERROR_CHECKS = (ROUTE_ERRORS.id, SITE_ERRORS.id, UPSTREAM_ERRORS.id)
+
+
+def visited_paths(
+    site: Site,
+    chosen: Mapping[str, int],
+    common: Sequence[VisitedPage],
+    histories: Mapping[str, ProbeHistory],
+    now_ms: int,
+) -> dict[str, int]:
+    """Return the paths that may be probed, with their last visits. The ``chosen`` ones stay first."""
+    found = {}
+    for path, visited_ms in {**chosen, **{it.path: it.served_ms for it in common}}.items():
+        past = histories.get(f"{site.name}{path}") or ProbeHistory()
+        # It may need a login, or have been deleted.
+        is_useless = past.result and not (past.is_down or past.result.is_complete)
+        if is_useless and path != "/" and past.probed_ms - past.served_ms > RELEARN_MS:
+            continue
+        if now_ms - visited_ms < VISITED_FOR_MS:
+            found[path] = visited_ms
+    return dict(list(found.items())[:MAX_CANDIDATES])
+
+
+def weighed(
+    page: Page, result: ProbeResult, front: ProbeHistory, common: Sequence[VisitedPage]
+) -> ProbeResult:
+    """Return ``result`` as it counts for the site. ``front`` is the history of the front page."""
+    target, history = page
+    visits = next((it for it in common if it.path == target.path), None)
+    is_refused = visits is not None and visits.is_refused
+    if target.is_mount and not result.is_failure and not _is_mount_point(target):
+        # One page may be deleted. If the front page has been replaced too, the application is gone.
+        is_replaced = front.result is not None and front.result.change is PageChange.REPLACED
+        if result.is_missing and (history.is_down or (is_refused and is_replaced)):
+            detail = f"{result.detail}, and the front page has been replaced"
+            return result._replace(detail=detail, change=PageChange.REPLACED)
+        return result._replace(is_missing=False, is_unusable=False)
+    if not result.is_denied or is_refused:
+        return result
+    if target.route is not None and target.route.is_restricted:
+        return not_checked(RESTRICTED)
+    began_ms = history.since_ms if history.is_down else history.contrary_since_ms
+    is_failing = history.is_down or history.contrary
+    serves_others = is_failing and visits is not None and visits.served_ms > began_ms + LOG_DELAY_MS
+    if serves_others or not (history.was_complete or result.status):
+        return not_checked("it rejects requests from this server")
+    return result
+
+
+def _is_mount_point(target: PageTarget) -> bool:
+    return target.route is not None and target.path.rstrip("/") == target.route.path.rstrip("/")
+
+
+def counted_pages(pages: Sequence[Page], *, once: bool) -> list[Page]:
+    """Return the probes that decide whether their site is down."""
+    counted = []
+    for target, past in pages:
+        has_changed = past.result is not None and past.result.change
+        # The access log reports the errors of a single page, and weighs them by their clients.
+        is_left_to_log = target.is_additional and not has_changed and _is_failing(past)
+        if not is_left_to_log and (
+            past.was_complete or not target.is_mount or (once and past.is_down)
+        ):
+            counted.append((target, past))
+    # A failed request says more than a failed connection to the same upstreams.
+    failing = {
+        it.after(past.result.hops).upstreams
+        for it, past in counted
+        if it.is_requested and past.result and _is_failing(past)
+    }
+    return [it for it in counted if not (it[0].is_connection and it[0].upstreams in failing)]
+
+
+def _is_failing(history: ProbeHistory) -> bool:
+    return history.is_down or bool(history.contrary)
+
+
+def visitors_failure(site: Site, pages: Sequence[Page], logged: Iterable[CheckFinding]) -> str:
+    """Describe what fails for a site's visitors, or return "". ``logged`` is from the access logs."""
+    for target, past in pages:
+        if target.is_mount and past.is_down and past.was_complete and past.result:
+            return f"{target.path}: {past.result.detail}"
+    for it in (it for it in logged if it.check in _ERROR_CHECKS and it.severity):
+        if it.site == site.name or (not it.site and it.service in site.callees):
+            return f"visitors' requests fail ({it.object.name})"
+    return ""
+
+
+def has_unattributed_failure(site: Site, logged: Iterable[CheckFinding]) -> bool:
+    """Check whether requests fail in a log of the site's proxy that does not tell its sites apart."""
+    errors = (it for it in logged if it.check in _ERROR_CHECKS and it.severity)
+    return any(not it.site and it.service == site.proxy for it in errors)
