@@ -45,7 +45,6 @@ from engine.checks.sites.targets import (
     page_targets,
     port_targets,
 )
-from engine.checks.sites.visited_pages import VisitedPage
 from engine.checks.sites.visitors import (
     counted_pages,
     has_unattributed_failure,
@@ -53,6 +52,7 @@ from engine.checks.sites.visitors import (
     visitors_failure,
     weighed,
 )
+from engine.checks.traffic.visited_pages import VisitedPage
 from engine.host.processes import network_of
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap

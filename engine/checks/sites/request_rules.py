@@ -4,7 +4,7 @@ import posixpath
 
 from msgspec.structs import replace
 
-from engine.checks.sites.visited_pages import outside_network
+from engine.checks.traffic.visited_pages import outside_network
 from engine.core.net.host_names import is_address
 from engine.topology.builder import is_external
 from engine.topology.model import Route, Site

@@ -9,8 +9,8 @@ from engine.checks.sites.history import HOUR_MS, RELEARN_MS, ProbeHistory, Probe
 from engine.checks.sites.page_shapes import PageChange
 from engine.checks.sites.request_rules import RESTRICTED
 from engine.checks.sites.targets import PageTarget
-from engine.checks.sites.visited_pages import VisitedPage
 from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS, UPSTREAM_ERRORS
+from engine.checks.traffic.visited_pages import VisitedPage
 from engine.topology.model import Site
 
 VISITED_FOR_MS = 72 * HOUR_MS

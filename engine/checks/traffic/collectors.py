@@ -19,7 +19,6 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
-from engine.checks.sites.visited_pages import VisitedPage, VisitedPages
 from engine.checks.traffic.catalogue import CHECKS
 from engine.checks.traffic.clients import ClientResolver, is_own_probe
 from engine.checks.traffic.coverage import unread_logs
@@ -46,6 +45,7 @@ from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
 from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_upstream
+from engine.checks.traffic.visited_pages import VisitedPage, VisitedPages
 from engine.topology.model import SystemMap
 
 MAX_LINES_PER_RUN = 10_000
