@@ -57,6 +57,7 @@ from engine.diagnosis.timing import (
     RECENT_WORK_MS,
     RECENTLY_RECOVERED_MS,
     REPORT_DELAY_MS,
+    SECOND_FAULT_MS,
     WALK_LEAD_MS,
 )
 from engine.symptoms.call_graph import with_dependencies
@@ -107,6 +108,7 @@ def collect_evidence(
     manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
     possible = _possible_causes(incident, machine) - window.unrelated
     possible |= _callers_left_down(incident, machine, window, outage, now_ms)
+    possible -= _later_faults(incident, window, outage, now_ms)
     possible -= unrelated_backends(window, outage.services, now_ms)
     # A proxy's change that breaks a site does so at once.
     changed = {
@@ -198,6 +200,7 @@ def collect_ranking(
     manifest, now_ms = machine.manifest, evidence.now_ms
     among = suspects(incident, machine.open_incidents, manifest) - window.unrelated
     among |= _callers_left_down(incident, machine, window, evidence.outage, now_ms)
+    among -= _later_faults(incident, window, evidence.outage, now_ms)
     among -= unrelated_backends(window, evidence.outage.services, now_ms)
     among -= relaying_proxies(window, evidence.outage.services, now_ms)
     found = rank(window, manifest, now_ms, among, replaced)
@@ -356,6 +359,27 @@ def _callers_left_down(
     }
     others = other_scopes(incident, machine.open_incidents, manifest)
     return down.difference(*(it.causes for it in others))
+
+
+def _later_faults(
+    incident: IncidentLifecycleState, window: SlidingWindow, outage: Outage, now_ms: int
+) -> set[ServiceName]:
+    """Return the services that worked well into an unexplained outage, and have failed since.
+
+    A cause precedes its effect, so each of them is a second fault with an incident of its own.
+    """
+    after_ms = outage.onset_ms + SECOND_FAULT_MS
+    if causes_of(incident) or not incident.anomalies or now_ms <= after_ms:
+        return set()
+    sites = (it for it in window.checks.critical(now_ms) if it.is_site_outage)
+    onsets = [(it.service, it.onset_ms) for it in sites]
+    for name in (it.name for it in window.manifest.service):
+        if window.is_halted(name, now_ms):
+            onsets.append((name, now_ms - window.halted_for_ms(name, now_ms)))
+        elif window.dead_for(name, now_ms, RECENT_DEATH_MS)[0]:
+            onsets.append((name, _died_ms(window, name, now_ms)))
+    earlier = {name for name, at_ms in onsets if at_ms <= after_ms}
+    return {name for name, _ in onsets} - earlier - outage.services - {incident.subject}
 
 
 def _died_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:

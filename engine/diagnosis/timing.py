@@ -12,6 +12,8 @@ MAX_DETECTION_MS = 60_000
 """User impact that began longer before an incident opened belongs to an earlier problem."""
 LEAD_MS = 300_000
 """A finding that was critical for longer before an outage does not explain that outage."""
+SECOND_FAULT_MS = 40_000
+"""What fails this long after an outage began is not its cause. Every site is probed sooner."""
 LAG_MS = 120_000
 """A finding that became critical later than this after an outage began is not its cause."""
 PROPAGATION_MS = 15_000
