@@ -6,11 +6,12 @@ only if the engine received them itself.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from engine.agents.detect.sources import alert_digest
+from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -25,11 +26,13 @@ from engine.core.types import (
     SourceKind,
 )
 from engine.diagnosis.scope import (
+    initial_services,
     is_about_findings,
     is_apart_from_users,
     is_user_facing,
     scope_of,
 )
+from engine.diagnosis.timing import LEAD_MS
 from engine.incidents.views.incident_sites import down_sites, only_site
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import IncidentResolution
@@ -184,7 +187,9 @@ def open_incident_summary(
     before = feelings.told.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
     seen = SummaryContext(
-        since_ms=_since_ms(incident.key, noticed_ms, felt, feelings),
+        since_ms=_since_ms(
+            incident.key, noticed_ms, felt, feelings, _exits_ms(incident, council, window, now_ms)
+        ),
         noticed_ms=noticed_ms,
         felt=felt,
         signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
@@ -223,18 +228,41 @@ def open_incident_summary(
     return account
 
 
-def _since_ms(key: str, opened_ms: int, felt: UserImpact, feelings: ImpactTracker | None) -> int:
-    """Return when an incident began: when it was opened, or when users were first affected if earlier.
+def _since_ms(
+    key: str,
+    opened_ms: int,
+    felt: UserImpact,
+    feelings: ImpactTracker | None,
+    exits_ms: Iterable[int] = (),
+) -> int:
+    """Return when an incident began: at the first failed probe of any of its sites, at an exit or when it opened.
 
     The start never moves later than in the incident's previous summary, even if another incident
     may now explain that impact.
     """
     before = feelings.told.get(key) if feelings is not None else None
     told_ms = before.since_ms if before is not None else 0
-    since_ms = min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
+    findings = feelings.findings.get(key, ()) if feelings is not None else ()
+    onsets = (*exits_ms, *(it.since_ms for it in findings if it.check == SITE_DOWN.id))
+    # An older failure was muted, planned or part of an earlier incident.
+    earliest_ms = max(opened_ms - LEAD_MS, feelings.closed_ms if feelings is not None else 0)
+    own = (it for it in onsets if it > earliest_ms)
+    since_ms = min(filter(None, (opened_ms, felt.since_ms, told_ms, *own))) if opened_ms else 0
     if feelings is not None:
         feelings.began[key] = since_ms if since_ms < opened_ms else 0
     return since_ms
+
+
+def _exits_ms(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow | None,
+    now_ms: int,
+) -> Iterator[int]:
+    """Yield when each service in which the incident was detected has exited, if it is still down."""
+    for name in initial_services(incident, machine.manifest) if incident.anomalies else ():
+        if window is not None and window.dead_for(name, now_ms)[0] and (view := window.life(name)):
+            yield view.life.since_ms
 
 
 def _is_shared(
