@@ -57,6 +57,15 @@ class Cause(msgspec.Struct, frozen=True):
     """The node that found the cause. Empty in a walk that stays on one machine."""
 
 
+class FirewallTest(NamedTuple):
+    """What the firewall does to a site's visitors. It is empty if the firewall admits them."""
+
+    step: Step | None = None
+    summary: str = ""
+    """Why the site does not count as up, as the rest of a sentence that starts with its name."""
+    cause: Cause | None = None
+
+
 class Walk(msgspec.Struct, frozen=True):
     """The tests of one site or service, in the order of a request."""
 
@@ -263,6 +272,10 @@ class System(Protocol):
 
     def own_addresses(self, service: str) -> Sequence[Address]:
         """Return where a service listens inside a network of its own, as a container has."""
+        ...
+
+    def visitor_firewall(self, site: Site) -> FirewallTest:
+        """Test whether the firewall admits the visitors of a site."""
         ...
 
     def inbound_firewall(self, site: Site) -> Cause | None:

@@ -1,16 +1,22 @@
 """Read-only access to the firewall rules of a network namespace."""
 
+import os
 import re
 import shlex
+from collections.abc import Collection
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
 from engine.changes.read.machine.firewall import (
     has_legacy_tables,
+    has_program,
     iptables_program,
     program_output,
     would_load_nftables,
 )
+from engine.checks.datastores.read.processes import MAX_TCP_ROWS
+from engine.core.procfs.read import read_tcp_sockets
+from engine.core.procfs.tcp import TcpState
 from engine.host.processes import local_addresses, network_of
 from engine.walk.firewall import (
     Address,
@@ -18,9 +24,11 @@ from engine.walk.firewall import (
     Packet,
     Table,
     find_blocking_rule,
+    find_redirect,
     parse_iptables,
     parse_nftables,
 )
+from engine.walk.inbound import InboundResult, Passage, Receivers, judge_inbound
 
 TableCache = dict[tuple[int, int], list[Table]]
 """The rules that have been read, by network namespace and IP version."""
@@ -46,18 +54,86 @@ def blocking_rule(
         if isinstance(address, IPv6Address) and address.ipv4_mapped:
             address = address.ipv4_mapped
         pid = 0 if _is_own_namespace(network_pid) else network_pid
-        known, key = {} if known is None else known, (network_of(pid or "self"), address.version)
-        if key not in known:
-            known[key] = _read_tables(pid, address.version)
-        if not (tables := known[key]):
+        if not (tables := _tables(pid, address.version, {} if known is None else known)):
             return None
         packet = _inbound(pid, address, port) if is_inbound else _outbound(pid, address, port, uid)
     except (OSError, ValueError):
         return None
-    if (rule := find_blocking_rule(tables, packet)) is None:
-        return None
+    redirect = find_redirect(tables, packet)
+    if (
+        redirect
+        and redirect.port
+        and not redirect.host
+        and redirect.port not in _ports(pid, with_loopback=True)
+    ):
+        return _printed(pid, redirect.rule)
+    rule = find_blocking_rule(tables, packet)
+    return rule and _printed(pid, rule)
+
+
+def inbound_passage(
+    proxy_pid: int, host: str, port: int, proxy_ports: Collection[int], known: TableCache
+) -> InboundResult:
+    """Return what happens to a visitor's connection to ``host``, in the network of a proxy.
+
+    If the machine forwards the same port to the proxy's container, its rules count too.
+
+    Raises:
+        OSError: The rules cannot be listed.
+        ValueError: They are malformed, or exceed a limit.
+    """
+    address, pid = ip_address(host), 0 if _is_own_namespace(proxy_pid) else proxy_pid
+
+    def judged(at: int, container: Collection[str]) -> InboundResult:
+        tables = _tables(at, address.version, known)
+        if not tables:
+            return InboundResult(Passage.OPEN)
+        has_nat = any(it.is_nat and it.rules for table in tables for it in table.chains.values())
+        receivers = Receivers(
+            own := local_addresses(at or "self"),
+            _ports(at, with_loopback=False) if has_nat else (),
+            proxy_ports,
+            container,
+            lambda it: _route_field(_output(at, "ip", "route", "get", str(it)), "dev"),
+        )
+        same = (it for it in map(ip_address, own) if container and it.version == address.version)
+        found = judge_inbound(tables, _inbound(at, next(same, address), port), receivers)
+        if found.passage is Passage.OPEN and (
+            unread := [it.name for it in tables if not it.family]
+        ):
+            raise OSError(
+                f"{unread[0]} cannot list the rules{' without root' * bool(os.geteuid())}"
+            )
+        return found._replace(rule=found.rule and _printed(at, found.rule))
+
+    inner = judged(pid, ())
+    if (
+        pid
+        and inner.passage is Passage.OPEN
+        and (outer := judged(0, local_addresses(pid))).is_forwarded
+    ):
+        return outer
+    return inner
+
+
+def _printed(pid: int, rule: BlockingRule) -> BlockingRule:
     prefix = f"nsenter -n -t {pid} " if pid else ""
     return BlockingRule(_printed_text(pid, rule), prefix + rule.list_command)
+
+
+def _ports(pid: int, *, with_loopback: bool) -> set[int]:
+    rows = read_tcp_sockets(
+        pid or os.getpid(), states=frozenset({TcpState.LISTEN}), max_rows=MAX_TCP_ROWS
+    )
+    return {
+        it.local_port for it in rows if with_loopback or not ip_address(it.local.host).is_loopback
+    }
+
+
+def _tables(pid: int, version: int, known: TableCache) -> list[Table]:
+    if (key := (network_of(pid or "self"), version)) not in known:
+        known[key] = _read_tables(pid, version)
+    return known[key]
 
 
 def _is_own_namespace(pid: int) -> bool:
@@ -69,18 +145,23 @@ def _output(pid: int, *argv: str) -> str:
 
 
 def _read_tables(pid: int, version: int) -> list[Table]:
+    """Return all tables. A listing that fails becomes a table without a family, named after its program."""
     tables: list[Table] = []
     if not would_load_nftables():
-        tables += _read_iptables(pid, iptables_program(version, "nft"))
-        if dump := _output(pid, "nft", "-j", "list", "ruleset"):
-            tables += parse_nftables(dump, tables)
+        program = iptables_program(version, "nft")
+        dump = program_output(pid, f"{program}-save")
+        tables += parse_iptables(dump or "", program)
+        if ruleset := program_output(pid, "nft", "-j", "list", "ruleset"):
+            tables += parse_nftables(ruleset, tables)
+        elif has_program("nft"):
+            tables.append(Table("", "nft"))
+        elif has_program(f"{program}-save") and (dump is None or "is incompatible" in dump):
+            tables.append(Table("", f"{program}-save"))
     if has_legacy_tables(pid, version):
-        tables += _read_iptables(pid, iptables_program(version, "legacy"))
+        program = iptables_program(version, "legacy")
+        dump = program_output(pid, f"{program}-save")
+        tables += [Table("", f"{program}-save")] if dump is None else parse_iptables(dump, program)
     return tables
-
-
-def _read_iptables(pid: int, program: str) -> list[Table]:
-    return parse_iptables(_output(pid, f"{program}-save"), program)
 
 
 def _is_local(pid: int, address: Address) -> bool:

@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import cached_property
-from ipaddress import ip_address
 from itertools import islice
 
 from engine.changes.host.servers import check_arguments, server_of
@@ -40,6 +39,7 @@ from engine.walk.firewall import BlockingRule
 from engine.walk.model import (
     Cause,
     ChangedFile,
+    FirewallTest,
     LogLine,
     PathProblem,
     PathTest,
@@ -49,6 +49,7 @@ from engine.walk.model import (
 )
 from engine.walk.read import changes, holders, logs, paths
 from engine.walk.read.firewall import TableCache, blocking_rule
+from engine.walk.read.visitors import check_visitor_firewall
 
 CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S, TEST_TIMEOUT_S = 1.5, 1.5, 0.3, 1.0, 5.0
 MAX_USERS, MAX_HOSTS = 4, 4
@@ -287,16 +288,14 @@ class LocalSystem:
 
     def inbound_firewall(self, site: Site) -> Cause | None:
         """Return the rule that blocks visitors. It is confirmed if DNS sends them to this machine."""
-        pid, port = self._pid(site.proxy), site.address.port if site.address else 0
-        own = [it for it in local_addresses(pid) if ":" not in it and not it.startswith("127.")]
+        return self.visitor_firewall(site).cause
+
+    def visitor_firewall(self, site: Site) -> FirewallTest:
+        """Test whether the firewall admits the visitors of a site."""
         named = self.resolve("", "".join(site.host_names[:1]) or "localhost") or ()
-        public = [it for it in named if it in own and ip_address(it).is_global]
-        for host in (public or own)[:1]:
-            rule = blocking_rule(pid, host, port, uid=None, is_inbound=True, known=self._tables)
-            if rule is not None:
-                summary = f"The firewall blocks new visitors on port {port}: {rule.text}."
-                return _rule_cause(rule, summary, site.proxy, is_confirmed=bool(public))
-        return None
+        proxy = self._services.get(site.proxy)
+        ports = {it.port for it in proxy.listeners} if proxy else set[int]()
+        return check_visitor_firewall(site, self._pid(site.proxy), named, ports, self._tables)
 
     @cached_property
     def _processes(self) -> dict[str, Sequence[ProcessState]]:

@@ -33,6 +33,11 @@ def iptables_program(version: int, variant: str) -> str:
     return program if is_default else f"{program}-{variant}"
 
 
+def has_program(name: str) -> bool:
+    """Check whether a firewall's program is installed."""
+    return _find_program(name) is not None
+
+
 def would_load_nftables() -> bool:
     """Check whether nf_tables is a module that is not loaded, in which case it has no rules."""
     modules = Path("/lib/modules", os.uname().release, "kernel/net/netfilter")
