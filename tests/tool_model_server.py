@@ -46,6 +46,8 @@ class Dialect(Enum):
     """Rejects every field that it does not know, including ``reasoning_effort``."""
     OPENAI = auto()
     """Needs ``max_completion_tokens``, and accepts tools only with ``reasoning_effort = "none"``."""
+    RESPONSES = auto()
+    """Cannot stop reasoning, and so accepts tools only through the Responses API."""
     OLLAMA = auto()
     """Drops the oldest messages that exceed its context, and names the reasoning ``reasoning``."""
     DEEPSEEK = auto()
@@ -186,6 +188,9 @@ class ToolModelServer:
     def answer(self, path: str, raw: str) -> Json:
         """Return the response to a request."""
         body = json.loads(raw)
+        if path == "/v1/responses" and self.dialect in (Dialect.OPENAI, Dialect.RESPONSES):
+            self.requests.append((body["model"], raw))
+            return self._respond(body, len(raw) // 4)
         found = re.fullmatch(r"/model/(.+)/converse", path)
         require(found or path == "/v1/chat/completions", f"there is no path {path}")
         name = found[1] if found else body["model"]
@@ -296,12 +301,61 @@ class ToolModelServer:
 
     def _check_fields(self, body: Json) -> None:
         fields = body.keys() - {"model", "messages", "tools"}
-        if self.dialect is not Dialect.OPENAI:
+        if self.dialect not in (Dialect.OPENAI, Dialect.RESPONSES):
             require(fields == {"max_tokens"}, f"unknown parameter among {sorted(fields)}")
         elif "max_tokens" in fields:
             raise HttpError(400, "'max_tokens' is unsupported. Use 'max_completion_tokens'.")
         elif body.get("reasoning_effort") != "none":
             raise HttpError(400, "Function tools need reasoning_effort 'none', or /v1/responses.")
+        elif self.dialect is Dialect.RESPONSES:
+            raise HttpError(400, "Unsupported value: 'reasoning_effort' does not support 'none'.")
+
+    def _respond(self, body: Json, tokens: int) -> Json:
+        known = {"model", "instructions", "input", "tools", "max_output_tokens", "include", "store"}
+        require(body.keys() <= known | {"reasoning", "text"}, "unknown parameter")
+        require(body["store"] is False, "the conversation would be stored")
+        tools, items = body.get("tools", []), body["input"]
+        require(
+            all(it["strict"] is False for it in tools), "a strict schema has optional arguments"
+        )
+        turn, texts, awaited = 0, list[str](), set[str]()
+        for item in items:
+            if item.get("type") == "reasoning":
+                require(
+                    item["encrypted_content"] == f"sealed {turn}" and "summary" in item,
+                    "wrong reasoning",
+                )
+                turn += 1
+            elif item.get("type") == "function_call":
+                require(turn, "a call lacks its reasoning")
+                awaited.add(item["call_id"])
+            elif item.get("type") == "function_call_output":
+                awaited.remove(item["call_id"])
+                texts.append(result_text(item["output"]))
+            elif item["role"] == "user":
+                texts.append(item["content"])
+        require(not awaited, "a tool call has no result")
+        reply = self.models[body["model"]](Seen(turn, [it["name"] for it in tools], texts))
+        output: list[Json] = [{"type": "reasoning", "id": f"rs_{turn}", "summary": []}]
+        if "reasoning.encrypted_content" in body.get("include", ()):
+            output[0]["encrypted_content"] = f"sealed {turn}"
+        usage = {"input_tokens": tokens, "output_tokens": min(50, body["max_output_tokens"])}
+        if body["max_output_tokens"] < 50:
+            details = {"reason": "max_output_tokens"}
+            return {
+                "status": "incomplete",
+                "incomplete_details": details,
+                "output": output,
+                "usage": usage,
+            }
+        if isinstance(reply, str):
+            output.append({"type": "message", "content": [{"type": "output_text", "text": reply}]})
+        else:
+            output += (
+                {"type": "function_call", "call_id": f"call_{turn}_{at}", **_function(it)}
+                for at, it in enumerate(reply)
+            )
+        return {"status": "completed", "error": None, "output": output, "usage": usage}
 
     def _usage(self, body: Json, tokens: int) -> Json:
         system, *messages = body["messages"]

@@ -16,6 +16,7 @@ from engine.core.io import bounded_json
 from engine.core.io.http_body import read_up_to
 from engine.llm.chat import NO_TOOL_SUPPORT, Turn, TurnReply
 from engine.llm.model import EmbeddingResult, LlmCallError, LlmReply, Prompt, TokenUsage
+from engine.llm.openai_responses import ModelResponse, extra_fields, prompt_fields, turn_fields
 from engine.llm.openai_turns import CompletionMessage, assistant_message, completion_fields
 from engine.llm.provider_errors import with_provider_message
 from engine.llm.truncation import TruncationDetector, is_truncated, truncation_error
@@ -47,6 +48,7 @@ _CONTEXT_SIZE = re.compile(
     r"|must be <= (\d{3,9})",  # TGI
     re.IGNORECASE,
 )
+_RESPONSES_API = re.compile(r"v1/responses|responses (?:api|endpoint)", re.IGNORECASE)
 _NO_TOOLS = re.compile(
     r"not support (?:tool|function)|enable-auto-tool-choice|--jinja",  # Ollama, vLLM, llama.cpp
     re.IGNORECASE,
@@ -146,7 +148,9 @@ class OpenAiModel:
         ``key`` is called on each request and returns the API key, or an empty string for none.
         ``extra_body`` has further fields for each chat completion request.
         """
-        self._url = url.rstrip("/")
+        self._url = url.rstrip("/").removesuffix("/responses")
+        self._uses_responses = self._url != url.rstrip("/")
+        """Whether requests go to the Responses API, because ``url`` or an error has named it."""
         self._model = model
         self._key = key
         self._session = session
@@ -223,6 +227,14 @@ class OpenAiModel:
         raise _to_call_error(answer, turn.as_prompt())
 
     async def _take_turn(self, turn: Turn) -> TurnReply | OpenAiErrorResponse:
+        if self._uses_responses:
+            answer = await self._respond(turn_fields(turn))
+            if isinstance(answer, OpenAiErrorResponse):
+                return answer
+            why = self._truncation.check(turn, answer.billed) or _cut_off_reason(
+                answer.finish_reason
+            )
+            return TurnReply(answer.message, answer.billed, why)
         body = {"model": await self.name(), self._limit: turn.max_tokens, **completion_fields(turn)}
         body |= self._tool_fields | self._extra_body
         async with self._asking("POST", "/chat/completions", body) as response:
@@ -237,6 +249,19 @@ class OpenAiModel:
         usage = completion.usage.billed if completion.usage else None
         why = self._truncation.check(turn, usage) or _cut_off_reason(choice.finish_reason)
         return TurnReply(assistant_message(choice.message), usage, why)
+
+    async def _respond(self, fields: Mapping[str, object]) -> ModelResponse | OpenAiErrorResponse:
+        body = {"model": await self.name(), **fields, **extra_fields(self._extra_body)}
+        async with self._asking("POST", "/responses", body) as response:
+            if response.status != 200:
+                return await _error_response(response, self._key())
+            data = await read_up_to(MAX_RESPONSE_BYTES, response.content)
+        if (answer := _decoded(data, ModelResponse)).error:
+            why = with_provider_message(
+                "the LLM server failed during the answer", _error_in(data, self._key()).message
+            )
+            raise LlmCallError(why, may_be_billed=True, again_s=1)
+        return answer
 
     async def embed(self, text: str) -> EmbeddingResult:
         """Return the embedding of ``text``.
@@ -261,6 +286,8 @@ class OpenAiModel:
 
     def _concedes(self, refused: OpenAiErrorResponse) -> bool:
         """Drop or rename the parameter that the server rejected, and return whether to retry."""
+        if self._changes_api(refused):
+            return True
         if refused.status not in (400, 422):
             return False
         if self._renames_limit(refused):
@@ -277,12 +304,27 @@ class OpenAiModel:
 
         OpenAI's newer models accept tools only without reasoning. Other models reject the field or
         its value, or reason less with it, so it is sent only after an error has named it.
+        A model that cannot stop reasoning accepts tools only through the Responses API.
         """
+        if self._uses_responses:
+            return False
         is_named = refused.status == 400 and REASONING_EFFORT in refused.error.message
         if is_named and REASONING_EFFORT not in self._tool_fields | self._extra_body:
             self._tool_fields[REASONING_EFFORT] = "none"
             return True
-        return self._renames_limit(refused)
+        is_value_refused = bool(self._tool_fields) and (
+            is_named or "'none'" in refused.error.message
+        )
+        return self._renames_limit(refused) or self._changes_api(
+            refused, is_needed=is_value_refused
+        )
+
+    def _changes_api(self, refused: OpenAiErrorResponse, *, is_needed: bool = False) -> bool:
+        """Use the Responses API if the error names it, and return whether to retry."""
+        if self._uses_responses or refused.status not in (400, 404):
+            return False
+        self._uses_responses = is_needed or bool(_RESPONSES_API.search(refused.error.message))
+        return self._uses_responses
 
     def _renames_limit(self, refused: OpenAiErrorResponse) -> bool:
         """Use the newer name of the token limit if the server asks for it, and return whether to retry."""
@@ -292,6 +334,13 @@ class OpenAiModel:
         return True
 
     async def _write(self, model: str, prompt: Prompt) -> LlmReply | OpenAiErrorResponse:
+        if self._uses_responses:
+            answer = await self._respond(
+                prompt_fields(prompt, has_schema="response_format" in self._extras)
+            )
+            if isinstance(answer, OpenAiErrorResponse):
+                return answer
+            return _reply(answer.message.text, answer.billed, answer.finish_reason, prompt)
         body: dict[str, object] = {
             "model": model,
             "messages": [
@@ -371,11 +420,15 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt, key: str) -> L
             usage = chunk.usage.billed
     if not finish:
         raise LlmCallError("the answer was interrupted", may_be_billed=True, again_s=1)
+    return _reply("".join(texts), usage, finish, prompt)
+
+
+def _reply(text: str, usage: TokenUsage | None, finish: str, prompt: Prompt) -> LlmReply:
     why = _cut_off_reason(finish)
     if usage is not None and is_truncated(usage, prompt):
         why = truncation_error(usage, prompt)
     wants_room = finish == "length"
-    return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
+    return LlmReply(text, usage, is_whole=not why, why_not=why, wants_room=wants_room)
 
 
 def _cut_off_reason(finish: str | None) -> str:

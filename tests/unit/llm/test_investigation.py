@@ -24,7 +24,7 @@ from engine.llm.investigation.instructions import CORRECT_REPORT, MAY_PROPOSE, R
 from engine.llm.investigation.loop import investigate
 from engine.llm.investigation.record import Investigation, InvestigationStatus
 from engine.llm.investigation.report_checks import displayable
-from engine.llm.model import LlmCallError, TokenUsage
+from engine.llm.model import Prompt, TokenUsage
 from engine.llm.model_selection import create_model_clients
 from engine.llm.openai_model import OpenAiModel
 from engine.llm.prices import FREE, Price
@@ -613,7 +613,7 @@ async def test_each_kind_of_server_works_without_settings(site: Site, dialect: D
     done = await site.run(script(OVERVIEW, report(), Call("propose_action")))
 
     assert (done.why, bool(done.proposal)) == ("", True)
-    assert len(site.server.requests) == (5 if dialect is Dialect.OPENAI else 3)
+    assert len(site.server.requests) == {Dialect.OPENAI: 5, Dialect.RESPONSES: 6}.get(dialect, 3)
 
 
 @only_openai
@@ -636,10 +636,23 @@ async def test_extra_fields_are_sent_and_never_replaced(site: Site) -> None:
     model, _ = create_model_clients(config, site.http)[ModelTier.CHEAP]
     assert isinstance(model, OpenAiModel)
 
-    with pytest.raises(LlmCallError, match=r"400: Function tools need .*, or /v1/responses"):
-        await model.take_turn(Turn("1", "Investigate.", (UserMessage("Go."),), (), 100))
+    reply = await model.take_turn(Turn("1", "Investigate.", (UserMessage("Go."),), (), 100))
 
-    assert [json.loads(it)["reasoning_effort"] for _, it in site.server.requests] == ["high"] * 2
+    *refused, accepted = (json.loads(it) for _, it in site.server.requests)
+    assert [it["reasoning_effort"] for it in refused] == ["high"] * 2
+    assert (accepted["reasoning"], reply.message.text) == ({"effort": "high"}, "Hello.")
+
+
+@pytest.mark.parametrize(("limit", "text"), [(100, "{}"), (20, "")])
+@only_openai
+async def test_the_url_can_select_the_responses_api(site: Site, limit: int, text: str) -> None:
+    site.server.dialect, site.server.models = Dialect.RESPONSES, {"cheap": script("{}")}
+    config = LlmConfig(url=f"{site.server.url}/v1/responses", model="cheap")
+    model, _ = create_model_clients(config, site.http)[ModelTier.CHEAP]
+
+    reply = await model.write(Prompt("Summarize.", "Go.", {}, limit))
+
+    assert (reply.text, reply.is_whole, reply.wants_room) == (text, bool(text), not text)
 
 
 @pytest.mark.parametrize(
