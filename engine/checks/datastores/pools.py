@@ -93,10 +93,11 @@ class PoolHistory:
         """Record a reading, and return the pools that fail their clients."""
         earlier, self._waited_ms = self._waited_ms, {}
         found: list[Pool] = []
-        for pool in (it for it in pools if it.is_full and it.holders):
+        for pool in (it for it in pools if it.is_full):
             key = pool.pooler, pool.name
             waited_ms = now_ms if pool.waiting else earlier.get(key)
-            is_stalled = all(it.request_ms >= WAIT_MS for it in pool.holders)
+            # A pool has no holders if other pools have used up a limit that they share.
+            is_stalled = min((it.request_ms for it in pool.holders), default=0) >= WAIT_MS
             if waited_ms is None or now_ms - waited_ms > RETRY_GAP_MS:
                 continue
             if is_stalled or pool.wait_ms >= WAIT_MS:

@@ -85,7 +85,9 @@ class PgbouncerCollector(StoreCollector[Console]):
     ) -> list[Pool]:
         rows = [it for it in console.show("POOLS") if it["database"] != CONSOLE]
         databases = {it["name"]: it for it in console.show("DATABASES")}
-        full = [_is_full(it, databases.get(it["database"])) for it in rows]
+        exhausted = {it.name for it in self.exhausted}
+        busy = [it for it in rows if it["sv_active"] and it["database"] in databases]
+        full = [_is_full(it, busy, databases, was_exhausted=_name(it) in exhausted) for it in rows]
         holders: Mapping[tuple[str, str], list[PooledClient]] = {}
         if self.lists_all_clients or any(full):
             directory = ClientDirectory(context.services, access.server, access.port)
@@ -93,7 +95,7 @@ class PgbouncerCollector(StoreCollector[Console]):
         return [
             Pool(
                 pooler=self.service,
-                name=f"{it['database']}/{it['user']}",
+                name=_name(it),
                 is_full=is_full,
                 holders=tuple(holders.get((it["database"], it["user"]), ())),
                 waiting=int(it["cl_waiting"]),
@@ -103,12 +105,31 @@ class PgbouncerCollector(StoreCollector[Console]):
         ]
 
 
-def _is_full(pool: _Row, database: _Row | None) -> bool:
-    """Check whether a pool may open no further connection. Clients also wait for a paused or dead server."""
-    if database is None or database["paused"] or pool["sv_idle"] or not pool["sv_active"]:
+def _name(pool: _Row) -> str:
+    return f"{pool['database']}/{pool['user']}"
+
+
+def _is_full(
+    pool: _Row, busy: list[_Row], databases: Mapping[str, _Row], *, was_exhausted: bool
+) -> bool:
+    """Check whether a pool gets no further connection, whichever limit is the reason.
+
+    Clients also wait for a paused or dead server, so some pool must be ``busy`` on the same server.
+    """
+    database = databases.get(pool["database"])
+    if database is None or database["paused"] or pool["sv_idle"]:
         return False
-    is_at_limit = 0 < database["max_connections"] <= database["current_connections"]
-    return bool(is_at_limit or 0 < database["pool_size"] <= pool["sv_active"])
+    if pool["sv_active"] and (was_exhausted or 0 < database["pool_size"] <= pool["sv_active"]):
+        return True
+    sharing = (
+        databases[it["database"]]
+        for it in busy
+        if it["database"] == pool["database"] or it["user"] == pool["user"]
+    )
+    is_served = any(
+        (it["host"], it["port"]) == (database["host"], database["port"]) for it in sharing
+    )
+    return is_served and bool(pool["cl_waiting"]) and not pool["sv_login"]
 
 
 def _read_holders(

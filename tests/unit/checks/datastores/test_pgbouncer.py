@@ -42,16 +42,16 @@ class Pooler:
         self.pid, self.port = pid, port
         self.clients, self.threads = [], []
 
-    def run(self, name, statement):
+    def run(self, name, statement, database="shop"):
         client = pg8000.native.Connection(
-            "app", "127.0.0.1", "shop", self.port, application_name=name
+            "app", "127.0.0.1", database, self.port, application_name=name
         )
         self.clients.append(client)
         with suppress(pg8000.native.Error, OSError):
             client.run(statement)
 
-    def start(self, name, statement):
-        self.threads.append(threading.Thread(target=self.run, args=[name, statement]))
+    def start(self, *arguments):
+        self.threads.append(threading.Thread(target=self.run, args=arguments))
         self.threads[-1].start()
 
     def monitor(self, server, settings):
@@ -62,16 +62,17 @@ class Pooler:
 
 
 @contextmanager
-def pgbouncer(server):
+def pgbouncer(server, limit="default_pool_size = 3"):
     with tempfile.TemporaryDirectory() as name:
         file, port = Path(name, "pgbouncer.ini"), free_port()
         shutil.chown(name, OWNER.pw_uid)
         Path(name, "users").write_text('"app" ""\n"stats" ""\n')
         file.write_text(
-            f"[databases]\nshop = host=127.0.0.1 port={server.port}\n[pgbouncer]\n"
+            f"[databases]\nshop = host=127.0.0.1 port={server.port}\n"
+            f"alias = host=127.0.0.1 port={server.port} dbname=shop\n[pgbouncer]\n"
             f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir = {name}\n"
             f"auth_type = trust\nauth_file = {name}/users\nstats_users = stats\n"
-            "pool_mode = transaction\ndefault_pool_size = 3\n"
+            f"pool_mode = transaction\n{limit}\n"
         )
         with running(["pgbouncer", file], **AS_OWNER) as process:
             until(lambda: accepts(port) and Path(name, f".s.PGSQL.{port}").exists())
@@ -128,6 +129,21 @@ def test_an_exhausted_pool_names_the_client_that_holds_it(server, pooler, settin
     assert "export on 127.0.0.1 holds 3 of 3" in held.summary
     assert "idle in transaction" in held.summary
     assert "pg_terminate_backend" in held.summary
+
+
+@pytest.mark.parametrize("database", ["shop", "alias"])
+@pytest.mark.parametrize(
+    "limit", ["max_user_connections = 2", "[users]\napp = max_user_connections=2"]
+)
+def test_waiting_clients_count_whatever_the_limit(server, monkeypatch, limit, database):
+    monkeypatch.setattr(pools, "WAIT_MS", 200)
+    with pgbouncer(server, limit) as pooler, pooler.monitor(server, {}) as monitor:
+        pooler.run("web", "SELECT 1", database)
+        for _ in range(2):
+            pooler.run("export", "BEGIN; SELECT 1")
+        pooler.start("web", "SELECT 1", database)
+        pool, _ = Fixer(monitor).critical("pooler.exhausted")
+    assert (pool.object.name, pool.value) == (f"{database}/app", 1)
 
 
 def test_the_fix_ends_only_the_idle_transactions_without_writes(server, pooler):
