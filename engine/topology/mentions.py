@@ -17,16 +17,34 @@ DEFAULT_PORTS = {
     "mongodb": 27017, "amqp": 5672, "amqps": 5671, "smtp": 25, "smtps": 465, "ldap": 389,
     "ldaps": 636, "nats": 4222, "memcached": 11211,
 }  # fmt: skip
-_HOST = r"(\[[\da-f:]{2,39}\]|[a-z\d][\w.-]{0,252})(?::(\d{1,5}))?"
+_HOST = r"(?:\[[\da-f:]{2,39}\]|[a-z\d][\w.-]{0,252}+)(?::\d{1,5})?"
+_HOSTS = rf"{_HOST}(?:,{_HOST}(?![=:]))*"
 # Everything up to the last "@" may be a password, even if it contains a slash or a quote.
 _URL = re.compile(
-    rf"\b([a-z\d]{{2,12}})(?:\+\w+)?://(?:[^\s?;&]*@)?{_HOST}(?!\S*@)(?=$|[/?\s\"',;])",
+    rf"\b([a-z\d]{{2,12}})(?:\+\w+)?://(?:[^\s?;&]*@)?({_HOSTS})(?!\S*@)(?=$|[/?\s\"',;])",
     re.IGNORECASE,
 )
+_NEXT_URL = re.compile(r"[,;](?=[\"']?[a-z+]{2,20}://)")
+_DRIVER_ADDRESS = re.compile(rf"(?:@tcp[46]?\(|:thin:@/*)({_HOST})", re.IGNORECASE)
+"""The forms of Go's driver for MySQL, and of Oracle's for Java."""
 _SETTING = re.compile(
-    rf"(?:export )?[\"']?([\w.-]*?)(host(?:name)?|server|addr(?:ess)?|endpoint|port)[\"']?\s*[=:]\s*[\"']?{_HOST}[\"']?[,;]?",
+    r"(?:export |- |define\( ?|\$)?[\"']?([\w.-]*?)"
+    r"(host(?:name)?|server|addr(?:ess)?|endpoint|broker|node|sentinel|seed|port)(?:e?s)?"
+    rf"[\"']?\s*(?:=>|[=:,])\s*\[??[\"']?({_HOST}(?:[\"']?[,; ] ?[\"']?{_HOST})*)[\"']?\]? ?\)?[,;]?",
     re.IGNORECASE,
 )
+_ADDRESS_LIST = re.compile(
+    rf"(?:-|[\w\"'.-]*(?:url|uri|dsn|connection|redis|cache)[\w\"'.-]* ?[=:]) ?[\"']?({_HOSTS})(?:,\w+=.*|[\"']?,?)",
+    re.IGNORECASE,
+)
+_PASSWORD = re.compile(r"""(?i)\b(?:password|pwd) ?= ?(?:'[^']*'|"[^"]*"|\{[^}]*\}|[^\s;&]*)""")
+_KEYWORD = re.compile(
+    rf"(?<![\w.-])(host(?:addr)?|server|data source|addr(?:ess)?|port) ?= ?'?(?:tcp:)?({_HOSTS}|/[\w./-]+)(?=$|[\s;&\"')])",
+    re.IGNORECASE,
+)
+_DRIVER = re.compile(r"(?i)\b(mysql|mariadb)[:+]|\b(?:pgsql:|postgres|dbname ?=)")
+_COUNTS = ("broker", "node", "sentinel", "seed")
+"""Settings that name servers only if their values have ports."""
 _SOCKET = re.compile(r"(?<![\w.-])(/[\w.-][\w./-]{0,100}\.sock(?:et)?)\b")
 _UNIX_ADDRESS = re.compile(r"(?<![\w/.-])unix:((?:/*[\w.-]+)(?:/[\w.-]+)*+)(?![\w$%{/])")
 _NOT_A_CALL = re.compile(
@@ -62,20 +80,48 @@ def _addresses(lines: Iterable[str]) -> Iterator[Address]:
     section = 0
     for line in lines:
         section += line.startswith("[") or line.endswith((":", "{"))
-        for scheme, host, port in _URL.findall(line):
-            yield _address(host, int(port or DEFAULT_PORTS.get(scheme.lower(), 0)))
+        for scheme, listed in _URL.findall(_NEXT_URL.sub(" ", line)):
+            yield from _listed(listed, DEFAULT_PORTS.get(scheme.lower(), 0))
+        yield from (it for each in _DRIVER_ADDRESS.findall(line) for it in _listed(each))
         yield from (Address(path=it) for it in _SOCKET.findall(line))
         if found := _SETTING.fullmatch(line):
-            prefix, key, value, port = found.groups()
+            prefix, key, value = found.groups()
             prefix = prefix or str(section)  # A bare "host" belongs to the "port" of its section.
-            if key.lower() == "port" or value.isdecimal():
+            if key.lower() == "port" or (value.isdecimal() and key.lower() not in _COUNTS):
                 ports[prefix] = int(value[:5]) if value.isdecimal() else 0
-            elif port:
-                yield _address(value, int(port))
-            else:
+            elif all(it.port for it in _listed(value)):
+                yield from _listed(value)
+            elif key.lower() not in _COUNTS and not re.search(r"\w \w", value):
                 hosts[prefix] = value
-    yield from (_address(host, ports.get(prefix, 0)) for prefix, host in hosts.items())
+        elif found := _ADDRESS_LIST.fullmatch(line):
+            yield from (it for it in _listed(found[1]) if it.port)
+        else:
+            yield from _keyword_addresses(line)
+    yield from (
+        it for prefix, value in hosts.items() for it in _listed(value, ports.get(prefix, 0))
+    )
 
 
-def _address(host: str, port: int) -> Address:
-    return Address(host.strip("[]").lower(), port)
+def _listed(text: str, default_port: int = 0) -> list[Address]:
+    """Return the addresses in a list of ``HOST`` and ``HOST:PORT``."""
+    found = re.findall(r"(\[[^\]]*\]|[\w.-]+)(?::(\d+))?", text.lower())
+    addresses = (Address(host.strip("[]"), int(port or default_port)) for host, port in found)
+    return [it for it in addresses if not it.host.isdecimal() and it.port < 1 << 16]
+
+
+def _keyword_addresses(line: str) -> Iterator[Address]:
+    """Yield the servers in a connection string of libpq, ADO.NET, ODBC or PDO, or in a URL's query."""
+    values = {key.lower(): it for key, it in _KEYWORD.findall(_PASSWORD.sub("", line))}
+    numbers = values.pop("port", "")
+    names = (values.get("hostaddr") or next(iter(values.values()), "")).split(",")
+    # SQL Server has its port after a comma.
+    ports = [int(it) for it in (*numbers.split(","), *names) if it.isdecimal()]
+    if driver := _DRIVER.search(line):
+        ports = ports or [DEFAULT_PORTS["mysql" if driver[1] else "postgres"]]
+    for at, name in enumerate(names):
+        port = ports[min(at, len(ports) - 1)] if ports else 0
+        if not name.startswith("/"):
+            # Without a port, a data source may be a file of SQLite.
+            yield from (it for it in _listed(name, port) if it.port or "data source" not in values)
+        elif driver and not driver[1]:
+            yield Address(path=posixpath.join(name, f".s.PGSQL.{port}"))
