@@ -5,9 +5,9 @@ import os
 import stat
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
+from itertools import accumulate, islice
 from pathlib import Path
 
 import msgspec
@@ -29,6 +29,7 @@ MAX_GAP_MS = 120_000
 """A longer time between two runs means that the machine was suspended, or that its clock was set."""
 MAX_STATE_BYTES = 1 << 20
 MAX_FILES = 20_000
+_BY_PRODUCTS = (".log", ".err", ".lock", ".pid", ".tmp", ".part")
 MAX_FUTURE_MS = 3_600_000
 """A file dated further ahead is skipped, because it would count as new for too long."""
 
@@ -181,12 +182,39 @@ class JobFileCollector(Collector):
                 if modified_ms <= context.now_ms + MAX_FUTURE_MS:
                     files.append((modified_ms, path))
         complete = (it for it in sorted(files, reverse=True) if _has_size(it[1], job.min_bytes))
-        finding = heartbeats.file_finding(job, next(complete, None), context.now_ms)
+        newest = next(complete, None)
+        if newest and heartbeats.file_finding(job, newest, context.now_ms):
+            # Overwriting a file does not change the time of its directory.
+            newest = max([newest, *_newest_contents(files, job.min_bytes, context.now_ms)])
+        finding = heartbeats.file_finding(job, newest, context.now_ms)
         if finding and len(paths) > MAX_FILES:
             raise CheckUnavailableError(
                 f"More than {MAX_FILES:,} files match {job.files}. Use a narrower pattern."
             )
         return CollectorResult((finding,) if finding else ())
+
+
+def _newest_contents(
+    matches: Sequence[tuple[int, str]], min_bytes: int, now_ms: int
+) -> Iterator[tuple[int, str]]:
+    """Yield, for each directory, the time and the file since which ``min_bytes`` were written below it."""
+    entries_left = MAX_FILES
+    for _, path in sorted(matches, reverse=True):
+        directories, files = [path], list[tuple[int, str, int]]()
+        for directory in directories:
+            with suppress(OSError), os.scandir(directory) as entries:
+                for entry in islice(entries, entries_left):
+                    entries_left -= 1
+                    status = entry.stat(follow_symlinks=False)
+                    modified_ms = status.st_mtime_ns // 1_000_000
+                    if stat.S_ISDIR(status.st_mode):
+                        directories.append(entry.path)
+                    elif stat.S_ISREG(status.st_mode) and modified_ms <= now_ms + MAX_FUTURE_MS:
+                        files.append((modified_ms, entry.path, status.st_size))
+        # A job that fails still writes its log.
+        files = sorted((it for it in files if not it[1].endswith(_BY_PRODUCTS)), reverse=True)
+        totals = zip(files, accumulate(it[2] for it in files), strict=True)
+        yield from islice((it[:2] for it, total in totals if total >= min_bytes), 1)
 
 
 def _has_size(path: str, min_bytes: int) -> bool:
