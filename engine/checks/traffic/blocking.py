@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 import msgspec
 
 from engine.checks.fix_readings import ClientBlock
-from engine.checks.traffic.clients import MAX_AGENT_CHARS
+from engine.checks.traffic.clients import CDN_NETWORKS, MAX_AGENT_CHARS
 from engine.core.procfs.tcp import TcpState, TcpTableRow
 
 STANDARD_WEB_PORTS = frozenset({80, 443})
@@ -19,23 +19,6 @@ _OPEN = frozenset({TcpState.ESTABLISHED, TcpState.CLOSE_WAIT})
 _INTERNAL = (
     *("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"),
     *("172.16.0.0/12", "192.168.0.0/16", "224.0.0.0/3", "::/127", "fc00::/7", "fe80::/10"),
-)
-_CDNS = (
-    # Cloudflare: https://www.cloudflare.com/ips/
-    *("173.245.48.0/20", "103.21.244.0/22", "103.22.200.0/22", "103.31.4.0/22", "141.101.64.0/18"),
-    *("108.162.192.0/18", "190.93.240.0/20", "188.114.96.0/20", "197.234.240.0/22"),
-    *("198.41.128.0/17", "162.158.0.0/15", "104.16.0.0/13", "104.24.0.0/14", "172.64.0.0/13"),
-    *("131.0.72.0/22", "2400:cb00::/32", "2606:4700::/32", "2803:f800::/32", "2405:b500::/32"),
-    *("2405:8100::/32", "2a06:98c0::/29", "2c0f:f248::/32"),
-    # Fastly: https://api.fastly.com/public-ip-list
-    *("23.235.32.0/20", "43.249.72.0/22", "103.244.50.0/24", "103.245.222.0/23"),
-    *("103.245.224.0/24", "104.156.80.0/20", "140.248.64.0/18", "140.248.128.0/17"),
-    *("146.75.0.0/17", "151.101.0.0/16", "157.52.64.0/18", "167.82.0.0/17", "167.82.128.0/20"),
-    *("167.82.160.0/20", "167.82.224.0/20", "172.111.64.0/18", "185.31.16.0/22"),
-    *("199.27.72.0/21", "199.232.0.0/16", "2a04:4e40::/32", "2a04:4e42::/32"),
-    # Google Cloud's load balancers: https://cloud.google.com/load-balancing/docs/firewall-rules
-    *("35.191.0.0/16", "130.211.0.0/22", "34.96.0.0/20", "34.127.192.0/18"),
-    *("2600:2d00:1:1::/64", "2600:2d00:1:b029::/64"),
 )
 _UNSAFE = re.compile(r"[^A-Za-z0-9/_-]")
 _VERSION = re.compile(r"(?<=/)\d+(?:\.\d+){3}")
@@ -88,7 +71,7 @@ def parse_address(text: str) -> str:
 
 def is_known_proxy(address: str, trusted_proxies: Iterable[str]) -> bool:
     """Check whether ``address`` belongs to a well-known CDN or to a configured load balancer."""
-    return _is_in(address, (*_CDNS, *trusted_proxies))
+    return _is_in(address, (*CDN_NETWORKS, *trusted_proxies))
 
 
 def is_internal(address: str) -> bool:

@@ -10,6 +10,8 @@ from engine.checks.traffic.formats import Request
 MAX_AGENT_CHARS = 256
 MAX_CLIENTS = 100
 """Distinct clients are counted up to this number."""
+MAX_FORWARDED_CLIENTS = 1_024
+"""The number of recent clients that are recognized when they arrive through another proxy."""
 _NUMBERS = 1 << 48
 _NO_PEER = ("", "-")
 
@@ -17,6 +19,24 @@ _PRIVATE = tuple(
     ipaddress.ip_network(it)
     for it in ("127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7")
 )
+CDN_NETWORKS = (
+    # Cloudflare: https://www.cloudflare.com/ips/
+    *("173.245.48.0/20", "103.21.244.0/22", "103.22.200.0/22", "103.31.4.0/22", "141.101.64.0/18"),
+    *("108.162.192.0/18", "190.93.240.0/20", "188.114.96.0/20", "197.234.240.0/22"),
+    *("198.41.128.0/17", "162.158.0.0/15", "104.16.0.0/13", "104.24.0.0/14", "172.64.0.0/13"),
+    *("131.0.72.0/22", "2400:cb00::/32", "2606:4700::/32", "2803:f800::/32", "2405:b500::/32"),
+    *("2405:8100::/32", "2a06:98c0::/29", "2c0f:f248::/32"),
+    # Fastly: https://api.fastly.com/public-ip-list
+    *("23.235.32.0/20", "43.249.72.0/22", "103.244.50.0/24", "103.245.222.0/23"),
+    *("103.245.224.0/24", "104.156.80.0/20", "140.248.64.0/18", "140.248.128.0/17"),
+    *("146.75.0.0/17", "151.101.0.0/16", "157.52.64.0/18", "167.82.0.0/17", "167.82.128.0/20"),
+    *("167.82.160.0/20", "167.82.224.0/20", "172.111.64.0/18", "185.31.16.0/22"),
+    *("199.27.72.0/21", "199.232.0.0/16", "2a04:4e40::/32", "2a04:4e42::/32"),
+    # Google Cloud's load balancers: https://cloud.google.com/load-balancing/docs/firewall-rules
+    *("35.191.0.0/16", "130.211.0.0/22", "34.96.0.0/20", "34.127.192.0/18"),
+    *("2600:2d00:1:1::/64", "2600:2d00:1:b029::/64"),
+)
+_CDNS = tuple(map(ipaddress.ip_network, CDN_NETWORKS))
 _ROBOT = re.compile(
     # Our own probes, then crawlers, link previews, health checks, uptime monitors and scanners.
     # HTTP libraries and curl are missing on purpose: they are the users of an API.
@@ -72,6 +92,13 @@ def _is_private(peer: str) -> bool:
     return peer == "unix" or (address is not None and any(address in it for it in _PRIVATE))
 
 
+@lru_cache(maxsize=4_096)
+def is_cdn(peer: str) -> bool:
+    """Check whether the address ``peer`` belongs to a well-known CDN."""
+    address = _parse_address(peer)
+    return address is not None and any(address in it for it in _CDNS)
+
+
 def _number_of(client: str) -> int:
     if ":" in client and (address := _parse_address(client)) is not None:
         client = address.packed[:8].hex() if address.version == 6 else str(address)
@@ -91,6 +118,7 @@ class ClientResolver:
 
     def __init__(self, trusted_proxies: Iterable[str] = ()) -> None:
         self._trusted = [ipaddress.ip_network(it, strict=False) for it in trusted_proxies]
+        self._first_peers: dict[int, str] = {}
 
     def client_of(self, request: Request) -> int:
         """Return the client's number. All addresses of one IPv6 /64 network are one client."""
@@ -116,12 +144,24 @@ class ClientResolver:
     def claimed_client_of(self, request: Request) -> int:
         """Like ``client_of``, but negative for a client that an unlogged or unlisted private peer names."""
         peer = request.client[:64]
-        if request.forwarded_for in ("", "-") or (
-            peer not in _NO_PEER and (self._trusted or not _is_private(peer))
-        ):
+        if request.forwarded_for in ("", "-") or (self._trusted and self._is_trusted(peer)):
             return self.client_of(request)
-        claimed = _number_of(request.forwarded_for.rpartition(",")[2].strip()[:64])
-        return ~(claimed * _NUMBERS + _number_of(peer))
+        before, _, last = request.forwarded_for.rpartition(",")
+        hops = before if before and is_cdn(last.strip()[:64]) else request.forwarded_for
+        if peer not in _NO_PEER and (self._trusted or not _is_private(peer)):
+            # Many direct visitors have a company's proxy, which names the same private addresses.
+            client = hops.partition(",")[0].strip()[:64]
+            is_unique = _parse_address(client) is not None and not _is_private(client)
+            return _number_of(self._first_peer(hash(hops), peer) if is_unique else peer)
+        claimed = _number_of(hops.rpartition(",")[2].strip()[:64])
+        return ~(claimed * _NUMBERS + _number_of(self._first_peer(claimed, peer)))
+
+    def _first_peer(self, client: int, peer: str) -> str:
+        """Return the first peer that has named ``client``. A CDN spreads one client over many peers."""
+        first = self._first_peers[client] = self._first_peers.pop(client, peer)
+        if len(self._first_peers) > MAX_FORWARDED_CLIENTS:
+            del self._first_peers[next(iter(self._first_peers))]
+        return first
 
     def _is_trusted(self, client: str) -> bool:
         address = _parse_address(client)

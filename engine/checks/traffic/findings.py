@@ -148,6 +148,9 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
                 site=log.site,
             )
         )
+    if monitor.hides_clients:
+        hint = "The clients are behind a CDN. To count them, log X-Forwarded-For and set trusted_proxies."
+        found = [msgspec.structs.replace(it, details=(*it.details, hint)) for it in found]
     return list(map(_led_by_site, found))
 
 

@@ -11,6 +11,7 @@ import msgspec
 from engine.checks.traffic.clients import (
     MAX_CLIENTS,
     ClientResolver,
+    is_cdn,
     is_health_path,
     is_own_probe,
     is_robot,
@@ -170,6 +171,8 @@ class LogMonitor:
         """All requests that take capacity, by site. The key is empty if the site is not known."""
         self._table = RouteTable()
         self._clients = ClientResolver(settings.trusted_proxies)
+        self.hides_clients = False
+        """Whether the last failed request is known only by the address of a CDN."""
         self._ignored = settings.ignore_paths
         self._slo_ms = slo_ms
         self._first_ms: int | None = None
@@ -375,6 +378,7 @@ class LogMonitor:
             return
         cell.failed += 1
         cell.internal_errors += status == 500
+        self.hides_clients = is_cdn(self._clients.address_of(request))
         self.probes.add_failed_visit(now_ms, route, upstream, status, has_worked=series.is_served)
         if not series.is_served:
             series.last_upstream = upstream

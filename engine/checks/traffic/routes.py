@@ -26,6 +26,17 @@ _EXTENSION = re.compile(r"\.(?:json|xml|html?|php|aspx?|jsp|csv|pdf|txt|atom|rss
 _WORD = r"(?:[A-Za-z][a-z]{0,19}(?:[A-Z][a-z]{2,15}){0,3}|[A-Z]{2,5})"
 _NAME = re.compile(rf"[._]?{_WORD}(?:[-_.]{_WORD})?|v\d{{1,2}}(?:\.\d)?|oauth2|s3|2fa|i18n|-")
 _WAIT = re.compile(r"(?i:[?&](?:poll_?)?(?:timeout|wait)\w{0,12})=(\d{1,7})(ms|s|m)?(?:&|$)")
+_HELD = re.compile(
+    # Socket.IO and SignalR, then CouchDB and Kubernetes.
+    r"[?&](?:transport=(?:polling|longpolling|serversentevents|sse)"
+    r"|feed=(?:longpoll|continuous|eventsource)|watch=(?:true|1))(?:&|$)"
+    # Odoo and Phoenix, SockJS, Discourse, CometD, XMPP, Mercure and ActiveSync.
+    r"|^[^?]*/(?:long[-_]?poll(?:ing)?|xhr[-_](?:streaming|polling)|\d{3}/\w+/xhr|eventsource|sse"
+    r"|message-bus/\w+/poll|cometd|http-bind|\.well-known/mercure)(?:[/?]|$)|[?&]cmd=ping&"
+    r"|[?&]last_?event_?id=",
+    re.IGNORECASE,
+)
+"""The requests of protocols in which the server waits for an event, for a time that it chooses."""
 _SLUG = re.compile(r"[a-z]+(?:[-_][a-z\d]+)+")
 
 
@@ -60,7 +71,7 @@ def is_long_poll(target: str, duration_ms: int) -> bool:
     """Check whether the client asked the server to hold the request for as long as it took."""
     found = _WAIT.search(target)
     if found is None:
-        return False
+        return bool(_HELD.search(target))
     wait = int(found[1])
     unit = found[2] or ("ms" if wait >= 1_000 else "s")
     wait_ms = wait * {"ms": 1, "s": 1_000, "m": 60_000}[unit]
