@@ -117,6 +117,8 @@ class CollectorResult(msgspec.Struct, frozen=True):
     walked_ms: int | None = None
     paths: tuple[PathProbe, ...] = ()
     servers: tuple[ProxyServer, ...] = ()
+    empty_reason: str = ""
+    """Why there was nothing to check, in a few words."""
 
 
 class Collector(ABC):

@@ -14,6 +14,7 @@ from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collec
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
+from engine.checks.unmatched_settings import SettingsCollector
 from engine.topology.model import Connection
 
 
@@ -40,8 +41,13 @@ def machine_collectors(
     if services:
         yield sockets
     if services and config.map:
-        yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster))
+        flows = [it.service for it in config.flow]
+        yield (
+            mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster, flows)
+        )
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs
+    if config.datastore or config.expendable or config.traffic.access_log:
+        yield SettingsCollector(config)
     yield from server_collectors(services)

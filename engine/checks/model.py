@@ -214,6 +214,12 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """The access that is missing, if that is the reason."""
     is_unsupported: bool = False
     """Whether the reason is a capability that this system lacks, which is not a failure."""
+    part_of: str = ""
+    """The collector that has run without these checks."""
+    is_omission: bool = False
+    """Whether only some objects are left out, so that the results for all others remain valid."""
+    empty_reason: str = ""
+    """Why the last run had nothing to check."""
 
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -245,6 +251,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     def has_cleared(self, check: str, service: str) -> bool:
         """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""
         covering = [
-            it for it in self.collectors if check in it.checks and it.service in ("", service)
+            it
+            for it in self.collectors
+            if check in it.checks and it.service in ("", service) and not it.is_omission
         ]
         return bool(covering) and all(it.ran_ms and not it.error for it in covering)

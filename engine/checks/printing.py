@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
 
+from engine.checks.coverage import coverage_of
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.wording import counted
@@ -39,13 +40,19 @@ def report_lines(report: CheckReport, *, verbose: bool) -> Iterator[str]:
         yield ""
     for it in _unsupported(report):
         yield f"Not supported here: {it.name}: {it.error.rstrip('.')}."
-    if working := [it.name for it in report.collectors if it.ran_ms and not it.error]:
-        yield f"Checked: {', '.join(working)}."
+    coverage = coverage_of(report)
+    for title, names in (
+        ("Checked", coverage.complete),
+        ("Checked in part", coverage.partial),
+        ("Not checked", [f"{name} ({reason})" for name, reason in coverage.empty.items()]),
+    ):
+        yield from [f"{title}: {', '.join(names)}."] * bool(names)
     yield _summary(report)
 
 
 def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, object]:
     """Return ``report`` in the form that ``inspect --json`` prints."""
+    coverage = coverage_of(report)
     return {
         "status": overall_status(report).name.lower(),
         "at_ms": report.at_ms,
@@ -81,7 +88,9 @@ def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, objec
             {"name": it.name, "service": it.service, "checks": it.checks, "reason": it.error}
             for it in _unsupported(report)
         ],
-        "checked": [it.name for it in report.collectors if it.ran_ms and not it.error],
+        "checked": coverage.complete,
+        "partly_checked": coverage.partial,
+        "not_checked": [{"name": name, "reason": it} for name, it in coverage.empty.items()],
     }
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 
 import structlog
+from msgspec.structs import replace
 
 from engine.checks.collector import (
     CheckContext,
@@ -15,7 +16,7 @@ from engine.checks.collector import (
     ServiceFiles,
     ServiceTarget,
 )
-from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
+from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
@@ -63,6 +64,9 @@ class CheckScheduler:
         self._builder = ReportBuilder(redact, ignores)
         self._collectors: dict[str, Collector] = {}
         self._running: set[str] = set()
+        self._empty: dict[str, str] = {}
+        self._missing: list[CollectorStatus] = []
+        """The collectors that could not be created."""
         self._deep_until_s = 0.0
         self._deepened = asyncio.Event()
         self._state: object = None
@@ -82,7 +86,12 @@ class CheckScheduler:
     @property
     def report(self) -> CheckReport:
         """The latest results of all collectors."""
-        return self._builder.report(self._clock.unix_ms())
+        report = self._builder.report(self._clock.unix_ms())
+        statuses = (
+            replace(it, empty_reason=why) if (why := self._empty.get(it.name)) else it
+            for it in report.collectors
+        )
+        return replace(report, collectors=(*statuses, *self._missing))
 
     def collector(self, name: str) -> Collector | None:
         """Return the collector with this name, or None if it has not been created."""
@@ -151,12 +160,19 @@ class CheckScheduler:
     async def _add_collectors(self, services: Sequence[ServiceTarget]) -> list[Collector]:
         try:
             offered = await run_in_daemon_thread(lambda: list(self._collectors_for(services)))
-        except Exception:
+        except Exception as error:
             # This process also executes fixes and freezes, so a broken check must not end it.
             log.exception("collectors_not_created")
+            reason = f"they could not be set up ({type(error).__name__})"
+            self._missing = [CollectorStatus(name="checks", checks=(), error=reason)]
             return []
         fresh = {it.name: it for it in offered if it.name not in self._collectors}
         added = list(fresh.values())[: MAX_COLLECTORS - len(self._collectors)]
+        left = list(fresh)[len(added) :]
+        reason = (
+            f"a machine has at most {MAX_COLLECTORS} groups of checks, so {len(left)} do not run"
+        )
+        self._missing = [CollectorStatus(name=it, checks=(), error=reason) for it in left[:1]]
         for collector in added:
             self._collectors[collector.name] = collector
             self._builder.add(collector)
@@ -179,6 +195,7 @@ class CheckScheduler:
                 self._has_first_run.set()
             await self._wait_until_due(collector)
         del self._collectors[collector.name]
+        self._empty.pop(collector.name, None)
         self._builder.remove(collector)
         with suppress(Exception):
             collector.close()
@@ -224,7 +241,12 @@ class CheckScheduler:
                 self._publish()
                 if once:
                     return
-            self._builder.record(collector, await run, self._clock.unix_ms())
+            result = await run
+            self._empty[collector.name] = result.empty_reason
+            parts = tuple(replace(it, part_of=collector.name) for it in result.unavailable)
+            self._builder.record(
+                collector, replace(result, unavailable=parts), self._clock.unix_ms()
+            )
         except CheckUnavailableError as error:
             self._builder.record_failure(collector, error.reason, error.permission)
         except PermissionError as error:

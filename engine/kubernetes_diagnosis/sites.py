@@ -60,7 +60,9 @@ def with_namespaces(machine: SystemMap, namespaces: Iterable[SystemMap]) -> Syst
     omissions = [it for part in parts for it in part.omissions if it.subject not in sites]
     if len(sites) > room:
         reason = f"A map has at most {MAX_SITES} sites."
-        omissions.insert(0, Omission(f"{len(sites) - room} Ingress hosts", reason))
+        omissions.insert(
+            0, Omission(f"{len(sites) - room} Ingress hosts", reason, hides_sites=True)
+        )
     return replace(
         machine,
         sites=(*machine.sites, *[sites[it] for it in sorted(sites)][:room]),

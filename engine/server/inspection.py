@@ -25,6 +25,7 @@ from engine.checks.model import (
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.synthetic.heartbeats import MISSED
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
@@ -44,6 +45,7 @@ from engine.server.machine_walks import run_walks
 from engine.server.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability
+from engine.topology.proxy.programs import UNSUPPORTED_SERVERS
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
 
@@ -58,6 +60,7 @@ SERVER_PROGRAMS = frozenset(
         "redis-server",
         "valkey-server",
         *HOW_TO_ENABLE,
+        *UNSUPPORTED_SERVERS,
     }
 )
 """Programs that are inspected even if no orchestrator manages them."""
@@ -150,7 +153,12 @@ async def inspect_machine(
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
-    collectors = (*report.collectors, *_discovery_statuses(results), *unfinished)
+    collectors = (
+        *report.collectors,
+        *_discovery_statuses(results),
+        *_left_out(config, report),
+        *unfinished,
+    )
     report = replace(report, findings=tuple(findings), collectors=collectors)
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
     return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms), stopped)
@@ -268,6 +276,16 @@ def _failed_services(
             summary=redact_example(summary),
             next_command=log_command(service.resource, service.log),
         )
+
+
+def _left_out(config: ChecksConfig, report: CheckReport) -> Iterator[CollectorStatus]:
+    """Yield a status for the checks that have no collector in this run."""
+    status = partial(CollectorStatus, ran_ms=report.at_ms)
+    if any(not it.files for it in config.heartbeat):
+        yield status(name="heartbeats", checks=(MISSED.id,), empty_reason="pings need an instance")
+    if not any(SITE_DOWN.id in it.checks for it in report.collectors):
+        reason = "no service found" if config.map else "map = false"
+        yield status(name="sites", checks=(SITE_DOWN.id,), empty_reason=reason)
 
 
 def _discovery_statuses(results: Sequence[DiscoveryResult]) -> Iterator[CollectorStatus]:

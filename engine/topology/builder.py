@@ -27,7 +27,7 @@ from engine.topology.model import (
 from engine.topology.peers import Endpoint, Peers, is_exposed, is_routable
 from engine.topology.proxy.model import Address
 from engine.topology.readings import Network, ServiceReading
-from engine.topology.sites import outermost, sites_of
+from engine.topology.sites import outermost, shadowed_sites, sites_of
 
 MAX_SITES = 500
 MAX_EXTERNAL_ADDRESSES = 16
@@ -78,7 +78,10 @@ def build_map(
     by_name = {it.name: it for it in readings}
     addresses, sites = dict[str, tuple[KnownAddress, ...]](), list[Site]()
     omissions = [
-        Omission(it.name, why) for it in readings for why in (it.error, *it.proxy.problems) if why
+        Omission(it.name, why, hides_sites=why != it.error)
+        for it in readings
+        for why in (it.error, *it.proxy.problems)
+        if why
     ]
     for it in readings:
         known = _known_addresses(it, book, by_name, before.addresses.get(it.name, ()), now_ms)
@@ -96,12 +99,16 @@ def build_map(
             else:
                 omissions.append(found)
     unread = {it.name for it in readings if _is_unread(it)}
+    candidates = sites
     sites = sorted(
         outermost(_with_earlier(sites, before.system_map.sites, unread)), key=lambda it: it.name
     )
+    omissions += shadowed_sites(candidates, sites)
     if len(sites) > MAX_SITES:
+        more = len(sites) - MAX_SITES - 1
+        subject = sites[MAX_SITES].name + (f" and {more} more" if more else "")
         omissions.append(
-            Omission(f"{len(sites) - MAX_SITES} sites", f"A machine has at most {MAX_SITES} sites.")
+            Omission(subject, f"A machine has at most {MAX_SITES} sites.", hides_sites=True)
         )
     system_map = SystemMap(
         hosts=(replace(host, addresses=tuple(sorted(filter(is_routable, machine.addresses)))),),

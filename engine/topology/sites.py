@@ -208,6 +208,18 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
     return found.values()
 
 
+def shadowed_sites(candidates: Sequence[Site], kept: Sequence[Site]) -> Iterator[Omission]:
+    """Yield each site that was dropped for its name, although no other proxy leads to its own."""
+    inner, proxies = (
+        {name for it in candidates for name in it.callees},
+        {it.name: it.proxy for it in kept},
+    )
+    for it in candidates:
+        if it.proxy not in inner and proxies.get(it.name, it.proxy) != it.proxy:
+            reason = f"{proxies[it.name]} has a site with the same name."
+            yield Omission(f"{it.name} in {it.proxy}", reason, hides_sites=True)
+
+
 def _has_full_name(site: Site) -> bool:
     return bool(host_names(site.host_names) or site.name_patterns)
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.debounce import Debouncer
+from engine.checks.mapping.coverage import site_gaps, unmapped_servers
 from engine.checks.mapping.externals import (
     MIN_WAIT_MS,
     UNRESPONSIVE,
@@ -22,6 +23,7 @@ from engine.checks.model import CollectorStatus
 from engine.checks.traffic_readings import ServiceSockets
 from engine.topology.builder import MapMemory, build_map, is_external
 from engine.topology.model import Connection, Host, Omission, SystemMap
+from engine.topology.readings import Network
 
 INTERVAL_S, DEEP_INTERVAL_S, MAX_INTERVAL_S = 10.0, 3.0, 30.0
 PAUSE_FACTOR = 200
@@ -47,9 +49,10 @@ class MapCollector(Collector):
         state_dir: Path | None = None,
         sockets: Callable[[], Sequence[ServiceSockets]] = tuple,
         cluster: Callable[[], MapExtension | None] | None = None,
+        with_flows: Collection[str] = (),
     ) -> None:
         """Start from the map in ``state_dir``. ``sockets`` returns for whom each service waits."""
-        self._cluster = cluster
+        self._cluster, self._with_flows = cluster, with_flows
         self._extension: MapExtension | None = None
         self._extended: object = None
         self._declared, self._sockets = declared, sockets
@@ -106,6 +109,14 @@ class MapCollector(Collector):
             is_settled &= self._extended == (system_map.sites, system_map.services)
             self._extended = system_map.sites, system_map.services
         self.interval_s = max(INTERVAL_S, pause_s) if is_settled else self.deep_interval_s
+        checked = [it.name for it in context.services if it.health_url.startswith("http")]
+        # An instance monitors only the chosen services, and lists the other processes by itself.
+        unmapped = unmapped_servers(
+            readings,
+            system_map,
+            (*checked, *self._with_flows),
+            machine if context.once else Network(),
+        )
         return CollectorResult(
             tuple(findings),
             unavailable=tuple(
@@ -119,7 +130,8 @@ class MapCollector(Collector):
                 for it in readings
                 if it.error
             )
-            + added.unavailable,
+            + added.unavailable
+            + tuple(site_gaps((*system_map.omissions, *unmapped))),
             system_map=replace(
                 system_map, omissions=(*system_map.omissions, *self.left_out[:MAX_LEFT_OUT])
             ),

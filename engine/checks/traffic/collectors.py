@@ -21,7 +21,7 @@ from engine.checks.model import (
 )
 from engine.checks.traffic.catalogue import CHECKS
 from engine.checks.traffic.clients import is_own_probe
-from engine.checks.traffic.coverage import unread_logs
+from engine.checks.traffic.coverage import unlogged_sites, unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
 from engine.checks.traffic.findings import (
     ALL_ROUTES,
@@ -196,6 +196,7 @@ class TrafficCollector(Collector):
                 self._distinct_findings(context.now_ms),
                 tuple(self._traffic()),
                 tuple(self._unavailable(context)),
+                empty_reason=self._empty_reason(once=context.once),
                 routes=self._recent_routes(context.now_ms),
                 failed=tuple(
                     it
@@ -284,6 +285,12 @@ class TrafficCollector(Collector):
             for log in self._logs.values():
                 if isinstance(log.source, AccessLogFiles):
                     log.source.close()
+
+    def _empty_reason(self, *, once: bool) -> str:
+        if not any(it.has_requests for it in self._logs.values()):
+            return "no request was read"
+        is_quiet = once and not any(it[0] for it in self._totals.values())
+        return f"no visitor in {ONCE_RECENT_MS // 60_000} minutes" if is_quiet else ""
 
     def _distinct_findings(self, now_ms: int) -> tuple[CheckFinding, ...]:
         findings: dict[object, CheckFinding] = {}
@@ -659,6 +666,22 @@ class TrafficCollector(Collector):
                 and it.source.has_unknown_format
             ]
             yield from unread_logs(name, unknown, found.skipped, self.checks)
+            is_named = any(it.service == name for it in self._settings.access_log)
+            if (
+                found.files
+                and found.server
+                and not (is_named or any(it.has_format for it in streams))
+            ):
+                yield from unlogged_sites(name, self._map.sites, self.checks)
+            if found.denied and not found.denied.startswith("/proc/") and self._has_log(name):
+                yield CollectorStatus(
+                    name=f"access log {found.denied}",
+                    checks=self.checks,
+                    service=name,
+                    error="The file is not readable.",
+                    permission=f"read access to {found.denied}",
+                    is_omission=True,
+                )
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"

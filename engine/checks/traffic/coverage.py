@@ -1,10 +1,13 @@
 """Reports the access logs that were found but are not monitored. No I/O."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
 from engine.checks.model import CollectorStatus
+from engine.topology.model import Site
 
-_UNKNOWN = "no line has a known format. Log the client, the time, the request and the status."
+_UNKNOWN = (
+    "its latest lines have no known format. Log the client, the time, the request and the status."
+)
 _SKIPPED = "there are too many logs. Let several sites share one log that has the host name."
 
 
@@ -18,7 +21,29 @@ def unread_logs(
             yield CollectorStatus(
                 name=f"access log {min(paths)}",
                 checks=checks,
-                # With the service's name, the status would also apply to its readable logs.
-                service=min(paths),
+                service=service,
+                is_omission=True,
                 error=f"The requests to {service} in {min(paths)}{others} are not counted, because {reason}",
             )
+
+
+def unlogged_sites(
+    service: str, sites: Sequence[Site], checks: tuple[str, ...]
+) -> Iterator[CollectorStatus]:
+    """Yield a status for the applications of a proxy that log to no file, although its other sites do."""
+    own = [it for it in sites if it.proxy == service]
+    silent = [
+        site
+        for site in own
+        if all(it.startswith(("|", "syslog:", "/dev/null")) or "$" in it for it in site.access_logs)
+    ]
+    names = [site.name for site in silent if any(it.upstreams for it in site.routes)]
+    if names and len(silent) < len(own):
+        others = f" and {len(names) - 1} more" if names[1:] else ""
+        yield CollectorStatus(
+            name=f"access log of {names[0]}{others}",
+            checks=checks,
+            service=service,
+            is_omission=True,
+            error=f"{service} logs these requests to no fixed file. Log them, or name the file in [[checks.traffic.access_log]].",
+        )

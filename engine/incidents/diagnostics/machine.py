@@ -39,9 +39,9 @@ def describe_reports(reports: Iterable[CheckReport], service: str, now_ms: int) 
         for it in report.collectors:
             if service and it.service not in ("", service):
                 continue
-            if it.error or not it.ran_ms:
+            if it.error or it.empty_reason or not it.ran_ms:
                 needs = f" (needs {it.permission})" if it.permission else ""
-                why = f"{it.error or 'no result yet'}{needs}"
+                why = f"{it.error or it.empty_reason or 'no result yet'}{needs}"
                 missing.append(f"Not checked, {it.name} ({', '.join(it.checks)}): {why}")
             else:
                 age = duration(now_ms - it.ran_ms)

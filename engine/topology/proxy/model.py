@@ -136,6 +136,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The servers that the proxy's log names instead of their addresses, as ``BACKEND/SERVER``."""
     admin_socket: str = ""
     """The path of HAProxy's runtime socket with the level admin."""
+    unsupported_program: str = ""
+    """The name of a web server for whose configuration there is no parser."""
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:

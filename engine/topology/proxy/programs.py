@@ -57,6 +57,11 @@ _HAPROXY_FILES = ("/etc/haproxy/haproxy.cfg", "/usr/local/etc/haproxy/haproxy.cf
 _TRAEFIK_FILES = tuple(
     f"{base}traefik.{it}" for base in ("/etc/traefik/", "~/", "") for it in ("toml", "yaml", "yml")
 )
+UNSUPPORTED_SERVERS = frozenset({
+    "lighttpd", "litespeed", "openlitespeed", "lshttpd", "varnishd", "h2o", "angie", "unitd",
+    "hiawatha", "pound", "frankenphp", "kamal-proxy", "traffic_server",
+})  # fmt: skip
+"""The process names of web servers for whose configuration there is no parser."""
 _PROGRAMS = {
     "nginx(?:-debug)?": ProxyProgram(nginx.parse, ("-c",), _NGINX_FILES, "-p", "conf/nginx.conf"),
     "openresty": ProxyProgram(nginx.parse, ("-c",), _NGINX_FILES[::-1], "-p", "conf/nginx.conf"),

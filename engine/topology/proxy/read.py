@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from engine.core.codec import Malformed
 from engine.topology.proxy.containers import ContainerList
 from engine.topology.proxy.contents import ServedContents
-from engine.topology.proxy.directives import ConfigSource
+from engine.topology.proxy.directives import MAX_DEPTH, ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
-from engine.topology.proxy.programs import program_named
+from engine.topology.proxy.programs import UNSUPPORTED_SERVERS, program_named
 
 MAX_CACHED = 64
 _cache: dict[object, tuple[ConfigFiles, ContainerList, ServedContents, ProxyConfig]] = {}
@@ -23,14 +23,17 @@ _cache_lock = Lock()
 
 def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
     """Return the configuration of the first reverse proxy among ``pids``, or an empty one."""
+    unsupported = ""
     for process in (Path(f"/proc/{it}") for it in pids):
         try:
             program = _text(process / "comm").strip()
             if program_named(program) is None:
+                unsupported = program if program in UNSUPPORTED_SERVERS else unsupported
                 continue
             words = _text(process / "cmdline").split("\0")
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
             directory = str((process / "cwd").readlink())
+            jail = (process / "root").readlink()
         except PermissionError:
             return ProxyConfig(
                 problems=("Only root can locate the files of another user's proxy.",)
@@ -40,8 +43,16 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
         if not words[0] or words[0].startswith(("nginx: worker", "nginx: cache")):
             continue  # Only the main process has the arguments.
         environment = {name: value for name, _, value in variables}
-        return read_config(program, words, directory, environment, process / "root")
-    return ProxyConfig()
+        # A proxy reads its files before it calls chroot, so they may be above its present root.
+        roots = (
+            Path(process, "root", *[".."] * it) for it in range(min(len(jail.parts), MAX_DEPTH))
+        )
+        configs = (read_config(program, words, directory, environment, it) for it in roots)
+        first = next(configs)
+        return (
+            first if first.files or first.hosts else next((it for it in configs if it.files), first)
+        )
+    return ProxyConfig(unsupported_program=unsupported)
 
 
 def read_config(

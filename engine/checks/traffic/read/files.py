@@ -136,7 +136,8 @@ class AccessLogFiles:
         self._retired: list[OpenFile] = []
         """Files that are closed after their last lines have been read."""
         self._parser = AccessLogParser()
-        self._lines = 0
+        self._unknown_lines = 0
+        """The number of lines since the last one that was understood."""
 
     def declare(self, parser: Parser | None) -> None:
         """Use the ``parser`` of the configured format before those of the detected ones."""
@@ -144,8 +145,9 @@ class AccessLogFiles:
 
     @property
     def has_unknown_format(self) -> bool:
-        """Whether the log has lines, of which none was understood."""
-        return self._lines >= MIN_UNKNOWN_LINES and not self.has_format
+        """Whether the latest lines were not understood. An application's log also has other lines."""
+        is_mixed = self.has_format and self._parser.declared is None
+        return self._unknown_lines >= MIN_UNKNOWN_LINES and not is_mixed
 
     @property
     def has_format(self) -> bool:
@@ -187,7 +189,8 @@ class AccessLogFiles:
     def samples_before(self, tail_bytes: int) -> list[Request]:
         """Return some of the requests that precede those of ``backlog``."""
         oldest = min(self._open.values(), key=lambda it: it.written_ms, default=None)
-        return self._parse(oldest.samples_before(tail_bytes)) if oldest else []
+        lines = oldest.samples_before(tail_bytes) if oldest else []
+        return list(filter(None, map(self._parser.parse, lines)))
 
     def read(self, limit: int) -> tuple[list[Request], int]:
         """Return the requests among the newest ``limit`` new lines, and the number of lines skipped."""
@@ -208,5 +211,7 @@ class AccessLogFiles:
         self._open, self._retired = {}, []
 
     def _parse(self, lines: list[bytes]) -> list[Request]:
-        self._lines += len(lines)
-        return list(filter(None, map(self._parser.parse, lines)))
+        parsed = list(map(self._parser.parse, lines))
+        known = (at for at, it in enumerate(reversed(parsed)) if it is not None)
+        self._unknown_lines = next(known, self._unknown_lines + len(lines))
+        return list(filter(None, parsed))
