@@ -18,6 +18,7 @@ from engine.checks.synthetic.collectors import (
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
+from engine.checks.unmatched_settings import SettingsCollector
 from engine.topology.model import Connection
 
 
@@ -44,7 +45,10 @@ def machine_collectors(
     if services:
         yield sockets
     if services and config.map:
-        yield (mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster))
+        flows = [it.service for it in config.flow]
+        yield (
+            mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster, flows)
+        )
         # A single run compares pages with what the instance that owns the accounts has learned.
         learned = (
             credentials_dir.with_name(STATE_DIRECTORY)
@@ -61,4 +65,6 @@ def machine_collectors(
         )
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs
+    if config.datastore or config.expendable or config.traffic.access_log:
+        yield SettingsCollector(config)
     yield from server_collectors(services)
