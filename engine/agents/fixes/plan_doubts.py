@@ -190,6 +190,10 @@ def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> Res
         why = f"it responds, and answers {own[0].site} with HTTP {own[0].recorded.value}"
         step = f"check the files, permissions and access rules of {own[0].site}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    if all(it.recorded.limit for it in own):
+        why = "it responds, and only the page differs from the usual one"
+        step = f"open {own[0].site}, and check the recent changes of its application"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
     if all(it.recorded.value == 200 for it in own):
         why = "it responds, and only the text of the page shows an error"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, f"read the error on {own[0].site}")

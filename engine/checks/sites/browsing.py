@@ -6,7 +6,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from engine.checks.sites.error_pages import is_error_page, is_unfinished, page_text
+from engine.checks.sites.error_pages import is_damaged, is_error_page, is_unfinished, page_text
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
 from engine.checks.sites.request_rules import (
@@ -163,8 +163,7 @@ def _judged(target: PageTarget, path: str, route: Route | None, reply: PageReply
         return ProbeResult("HTTP 200, but the response is cut off", is_failure=True)
     if reply.fault and b"</html>" not in text:
         return _unusable("HTTP 200, but the response does not end")
-    # The trailer of an empty gzip stream is all zeros.
-    if reply.body and not text and not reply.body.endswith(bytes(8)):
+    if "html" in kind and not reply.fault and is_damaged(reply.body, encoding):
         return ProbeResult("HTTP 200, but the response cannot be decompressed", is_failure=True)
     result = ProbeResult("HTTP 200", is_complete=True, is_unfinished=is_unfinished(text))
     if not target.compares_content:

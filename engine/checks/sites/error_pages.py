@@ -30,6 +30,17 @@ def page_text(body: bytes, encoding: str) -> bytes:
         return b""
 
 
+def is_damaged(body: bytes, encoding: str) -> bool:
+    """Check whether a whole body is no valid gzip stream, although its header announces one."""
+    if encoding.lower() != "gzip" or not 0 < len(body) < MAX_BODY_BYTES:
+        return False
+    stream = zlib.decompressobj(wbits=31)
+    try:
+        return len(stream.decompress(body, MAX_BODY_BYTES)) < MAX_BODY_BYTES and not stream.eof
+    except zlib.error:
+        return True
+
+
 def is_unfinished(body: bytes) -> bool:
     """Check whether the ``page_text`` of an HTML document stops before its end, and not after a tag."""
     is_document = body.lstrip().startswith((b"<!doctype html", b"<html")) and b"<html" in body

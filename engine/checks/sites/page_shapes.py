@@ -19,6 +19,8 @@ MAX_LAYOUT_REPEATS = 2
 MIN_LOST_PARTS, MIN_LOST_SHARE = 12, 1 / 3
 MAX_NOTICE_TAGS, MAX_NOTICE_BYTES = 40, 600
 """The limits for the elements and the visible text of a page that is only a notice."""
+MAX_NOTICE_PARTS = 12
+"""A page that keeps more of the usual layout is no notice. Any two documents share some elements."""
 MAX_SHELL_BYTES = 150
 """A page with a script and less visible text is rendered in the browser."""
 _TAG = re.compile(rb"<([a-z][a-z\d-]{0,40}+)([^<>]*+)>([^<]*+)")
@@ -96,6 +98,7 @@ def compare_shapes(usual: PageShape, page: PageShape) -> PageChange:
     )
     is_notice = (
         page.tags <= MAX_NOTICE_TAGS
+        and len(usual.layout & after) <= MAX_NOTICE_PARTS
         and page.text_size <= min(MAX_NOTICE_BYTES, usual.text_size // 3)
         and 2 * page.size <= usual.size
     )

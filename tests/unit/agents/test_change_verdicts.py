@@ -709,3 +709,15 @@ def test_a_schema_that_is_read_late_is_not_healthy_while_its_site_is_down(is_dow
     site.run(80, step_s=2)
     verdicts = {it.verdict for it in site.submitted if isinstance(it, ChangeJudged)}
     assert (ChangeVerdict.HEALTHY in verdicts) is not is_down
+
+
+@pytest.mark.parametrize("usual_size", [0, 9_000])
+def test_an_undo_needs_approval_if_only_an_unusual_page_shows_the_outage(usual_size) -> None:
+    site = DeployedSite(per_s=0)
+    for window in site.windows:
+        window.checks.definitions = {**window.checks.definitions, SITE_DOWN.id: SITE_DOWN}
+    site.deploy(kind=ChangeKind.ENVIRONMENT)
+    site.find(SITE_DOWN, WEB, value=200, limit=usual_size, site="shop.test")
+    site.run_until(lambda: undos(site), 90)
+    plans = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
+    assert {bool(it.approval_reasons) for it in plans} == {bool(usual_size)}

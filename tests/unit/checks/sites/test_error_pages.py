@@ -15,6 +15,8 @@ HTML = "text/html; charset=utf-8"
         (b"<html><head><title>DokuWiki Setup Error</title>", True),
         (b"<title>\n Database Error\n</title>", True),
         (b"<br />\n<b>Fatal error</b>:  Uncaught Error", True),
+        (b"\nDeprecated: a in /a on line 1\n\nNotice: b\n\nFatal error: c", True),
+        (b"<br />\n<b>Warning</b>:  a<br />\n<html><p>Fatal error: a novel</html>", False),
         (b"<?php\nrequire 'config.php';", True),
         (b"<html><title>A</title><p><html>\n<head><title>Error: no class</title></html>", True),
         (b"<title>A</title><b>Fatal error</b>:  x in <b>/a.php</b> on line <b>3</b><br />\n", True),

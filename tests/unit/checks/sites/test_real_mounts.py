@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from engine.checks.traffic.visited_pages import VisitedPage
 from tests.unit.checks.sites.test_real_sites import Server
 from tests.unit.topology.test_real_proxies import MODULES, wait_until
 
@@ -37,9 +38,13 @@ def server():
         pytest.skip("needs apache2")
     with tempfile.TemporaryDirectory() as name:
         found = Server(directory := Path(name))
+        found.visits.common_pages = {
+            "a.test": [VisitedPage(it, found.now_ms) for it in ("/app", "/unused")]
+        }
         (directory / "www").mkdir()
         (directory / "www/index.html").write_text("hello")
         respond(directory / "app.cgi", 200)
+        respond(directory / "unused.cgi", 500)
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         (directory / "conf").write_text(APACHE.replace("PORT", str(port)).replace("DIR", name))
@@ -73,8 +78,6 @@ def test_a_site_is_down_while_its_mounted_application_fails(server):
 
 
 def test_a_mount_that_has_never_served_a_page_is_no_outage(server):
-    wait_until(lambda: server.step(30_000) and requests(server, "/unused 404") > 1)
-    respond(server.directory / "unused.cgi", 500)
     wait_until(lambda: server.step(30_000) and requests(server, "/unused 500") > 4)
 
     assert (server.step(0), server.result.findings) == ({"a.test": "up"}, ())

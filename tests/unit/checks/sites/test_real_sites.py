@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -60,12 +61,13 @@ class Server:
     def __init__(self, directory):
         self.directory, self.processes, self.now_ms = directory, {}, 1_000_000_000
         self.traffic = SimpleNamespace(site_requests={}, failure_counts={})
+        self.visits = SimpleNamespace(common_pages={}, findings=(), has_run=threading.Event())
         self.restart_monitor()
 
     def restart_monitor(self, settings=(), timeout_s=60):
         self.mapper = MapCollector(state_dir=self.directory / "state")
         self.probes = SiteCollector(
-            settings, self.directory / "state", self.traffic, None, timeout_s
+            settings, self.directory / "state", self.traffic, None, timeout_s, self.visits
         )
 
     def stop(self, name):
