@@ -230,6 +230,10 @@ class AgentPlanner:
         self._said.add(identity)
         return True
 
+    def _allow_again(self, incident: IncidentLifecycleState, *kinds: str) -> None:
+        """Forget submissions that have taken effect, so that the next one is not taken for a repeat."""
+        self._said -= {it for it in self._said if it[0] in kinds and it[1] == incident.key}
+
     def _attend(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield this agent's next operations for an open incident, depending on the incident's status."""
         self._stopwatch.entered(incident, now)
@@ -441,6 +445,7 @@ class AgentPlanner:
         if incident.status in underway or self._steps.keeps_drained(incident, now):
             return
         if self.agent in attempt.recovered:
+            self._allow_again(incident, "cleared", "recovered")
             yield from self._withdraw_recovery(incident, now)
             return
         if self._council.declaration_of(incident.key) is not None and not has_outcome_to_verify(
@@ -455,6 +460,7 @@ class AgentPlanner:
             if self._once(RECOVERY, incident.key, *report.value, again):
                 yield report
             return  # The status must take effect before the incident closes.
+        self._allow_again(incident, RECOVERY, "withdrawn")
         if not has_ended:
             return
         number = str(attempt.number)

@@ -188,7 +188,7 @@ async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
         nats = run.nats()
         os.kill(nats, signal.SIGSTOP)
         try:
-            frozen = run.freeze("freeze")
+            frozen = await asyncio.to_thread(run.freeze, "freeze")
         finally:
             os.kill(nats, signal.SIGCONT)
         assert frozen == (0, "frozen but unheard")
@@ -201,7 +201,8 @@ async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
         assert not run.shop.status("payments").alive
         assert seen.said("acted") == []
 
-        assert run.freeze("thaw") == (0, "unfrozen")
+        # A blocked event loop would lose the stream, and with it the state that is awaited.
+        assert await asyncio.to_thread(run.freeze, "thaw") == (0, "unfrozen")
         await seen.until_status(2, "recovered")
         assert run.shop.status("payments").alive
         assert len(seen.said("acted")) == 1

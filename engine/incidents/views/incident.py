@@ -86,7 +86,9 @@ def incident_to_show(
         ended = None if felt else _ended_last(council, story, now_ms, LINGER_WITH_OTHERS_MS)
         return ended or founded[-1]
     if open_ones:
-        return open_ones[-1]
+        # The claim of one agent is often a leftover of the incident that has just closed.
+        ended = None if failing else _ended_last(council, story, now_ms, LINGER_WITH_OTHERS_MS)
+        return ended if ended and ended.status is not IncidentStatus.UNFOUNDED else open_ones[-1]
     # Never show a closed incident while users are affected, whatever the cause.
     return None if failing else _ended_last(council, story, now_ms, LINGER_MS)
 
