@@ -35,9 +35,10 @@ HOST = Check(
 LIMIT = Check(
     id="memory.limit",
     title="A service is close to its memory limit",
-    why="The kernel kills a process of the service when the service reaches its limit.",
+    why="The kernel slows down or kills the processes of a service that reaches its limit.",
     condition="The finding is a warning if a service has used 90 % of its cgroup's memory limit for "
-    "5 minutes. The page cache does not count as used memory.",
+    "5 minutes. `memory.high` and the limits of parent slices count too. The page cache does not "
+    "count as used memory.",
     unit="bytes in use",
     fault=FaultKind.USED_UP,
 )
@@ -65,6 +66,20 @@ class ServiceMemory(msgspec.Struct, frozen=True, kw_only=True):
     used_bytes: int = 0
     limit_bytes: int = 0
     oom_kills: int = 0
+    limited_cgroup: str = ""
+    """The name of the parent, such as a slice, if the limit and the usage are that parent's."""
+    is_throttling: bool = False
+    """Whether the limit is ``memory.high``, above which the kernel slows processes down."""
+
+    @property
+    def summary(self) -> str:
+        """The usage and the limit as a sentence."""
+        group = f" is in {self.limited_cgroup}, which" if self.limited_cgroup else ""
+        effect = " (memory.high), above which the kernel slows it down" * self.is_throttling
+        return (
+            f"{self.service}{group} uses {size(self.used_bytes)} of its memory limit of "
+            f"{size(self.limit_bytes)}{effect}."
+        )
 
 
 class MemoryReading(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,8 +132,7 @@ def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
                 severity=FindingSeverity.WARNING,
                 object=CheckedObject("limit", "memory"),
                 service=it.service,
-                summary=f"{it.service} uses {size(it.used_bytes)} of its memory limit of "
-                f"{size(it.limit_bytes)}.",
+                summary=it.summary,
                 next_command="systemd-cgtop -b -n 1 -m",
                 value=it.used_bytes,
                 limit=it.limit_bytes,

@@ -2,7 +2,10 @@
 
 import os
 from collections.abc import Sequence
+from pathlib import Path
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.memory import ServiceMemory
@@ -32,28 +35,51 @@ def own_cgroups(services: Sequence[ServiceTarget], controller: str) -> dict[str,
     owners: dict[str, set[str]] = {}
     for service in services:
         for pid in service.pids:
-            owners.setdefault(_directory(pid, controller), set()).add(service.name)
-    shared = ("", _directory("self", controller))
+            owners.setdefault(cgroup_of(pid, controller), set()).add(service.name)
+    shared = ("", cgroup_of("self", controller))
     return {path: it.pop() for path, it in owners.items() if len(it) == 1 and path not in shared}
 
 
+def with_parents(directory: str) -> list[str]:
+    """Return a cgroup and those above it, whose limits also apply to its processes."""
+    parents = (str(it) for it in Path(directory).parents)
+    return [directory, *(it for it in parents if it.startswith(f"{ROOT}/"))] if directory else []
+
+
 def read_memory(service: str, directory: str) -> ServiceMemory:
-    """Return the memory limit of a cgroup, its usage without the page cache, and its OOM kills."""
-    limit = proc.number(f"{directory}/memory.max") or proc.number(
-        f"{directory}/memory.limit_in_bytes"
-    )
-    limit = limit if limit < _NO_LIMIT else 0
-    stat = proc.counters(f"{directory}/memory.stat") if limit else {}
+    """Return a cgroup's most used memory limit, the usage without the page cache, and the OOM kills."""
     events = proc.counters(f"{directory}/memory.events") or proc.counters(
         f"{directory}/memory.oom_control"
     )
-    return ServiceMemory(
-        service=service,
-        cgroup=directory,
-        used_bytes=stat.get("anon", stat.get("rss", 0)) + stat.get("shmem", 0),
-        limit_bytes=limit,
-        oom_kills=events.get("oom_kill", 0),
+    own = ServiceMemory(service=service, cgroup=directory, oom_kills=events.get("oom_kill", 0))
+    limited = (
+        replace(
+            own,
+            used_bytes=_used_bytes(group),
+            limit_bytes=limit,
+            limited_cgroup="" if group == directory else Path(group).name,
+            is_throttling=name == "high",
+        )
+        for group in with_parents(directory)
+        for name in ("max", "high", "limit_in_bytes")
+        if 0 < (limit := proc.number(f"{group}/memory.{name}")) < _NO_LIMIT
     )
+    return max(limited, key=lambda it: it.used_bytes / it.limit_bytes, default=own)
+
+
+def _used_bytes(directory: str) -> int:
+    stat = proc.counters(f"{directory}/memory.stat")
+    anonymous = stat.get("anon", stat.get("total_rss", stat.get("rss", 0)))
+    return anonymous + stat.get("total_shmem", stat.get("shmem", 0))
+
+
+def freezing_files(pid: int) -> list[str]:
+    """Return the control file of each cgroup that keeps a process frozen, the outermost first."""
+    unified = cgroup_of(pid, "")
+    hybrid = unified.replace(ROOT, f"{ROOT}/unified", 1)
+    files = [f"{it}/cgroup.freeze" for it in (*with_parents(unified), *with_parents(hybrid))]
+    files += (f"{it}/freezer.self_freezing" for it in with_parents(cgroup_of(pid, "freezer")))
+    return [it.replace(".self_freezing", ".state") for it in reversed(files) if proc.number(it)]
 
 
 def read_cpu_quota(directory: str) -> CpuQuota | None:
@@ -73,10 +99,10 @@ def read_cpu_quota(directory: str) -> CpuQuota | None:
     )
 
 
-def _directory(pid: int | str, controller: str) -> str:
+def cgroup_of(pid: int | str, controller: str) -> str:
     """Return the directory of a process's cgroup, or "" for the root cgroup and for one that is not visible."""
     rows = [it.split(":", 2) for it in proc.read(f"/proc/{pid}/cgroup").splitlines()]
     paths = {name: it[2] for it in rows if len(it) == 3 for name in it[1].split(",")}
-    mount = f"{ROOT}/{controller}" if controller in paths else ROOT
+    mount = f"{ROOT}/{controller}" if controller and controller in paths else ROOT
     path = paths.get(controller, paths.get("", "/"))
     return "" if path == "/" or ".." in path else mount + path

@@ -9,7 +9,7 @@ from engine.checks.collector import ServiceTarget
 from engine.checks.host.load import ServiceLoad
 from engine.checks.host.processes import ProgramUsage, by_program
 from engine.checks.host.read import proc
-from engine.checks.host.read.cgroups import read_cpu_quota
+from engine.checks.host.read.cgroups import read_cpu_quota, with_parents
 from engine.core.procfs.read import read_process_stat, read_process_state, ticks_per_second
 
 MAX_THREADS = 64
@@ -92,11 +92,12 @@ def read_service_load(
             if len(times := proc.read(f"/proc/{pid}/task/{thread}/schedstat").split()) > 1:
                 running += rates.of(f"run {thread}", int(times[0])) / 1e9
                 waiting += rates.of(f"wait {thread}", int(times[1])) / 1e9
-    for cgroup in (path for path, name in cgroups.items() if name == service.name):
+    own = (path for path, name in cgroups.items() if name == service.name)
+    for cgroup in dict.fromkeys(it for path in own for it in with_parents(path)):
         if not service.is_job and (limit := read_cpu_quota(cgroup)):
-            total = rates.of(f"periods {cgroup}", limit.periods)
-            held = rates.of(f"throttled {cgroup}", limit.throttled_periods)
-            held_us = rates.of(f"throttled time {cgroup}", limit.throttled_us)
+            total = rates.of(f"periods {service.name} {cgroup}", limit.periods)
+            held = rates.of(f"throttled {service.name} {cgroup}", limit.throttled_periods)
+            held_us = rates.of(f"throttled time {service.name} {cgroup}", limit.throttled_us)
             if total and held / total > periods:
                 periods, throttled, quota = held / total, held_us / 1e6, limit.cores
     return ServiceLoad(

@@ -10,7 +10,7 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.host import tables
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.read import proc
-from engine.checks.host.read.cgroups import own_cgroups
+from engine.checks.host.read.cgroups import own_cgroups, with_parents
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
 from engine.checks.model import CollectorStatus
 from engine.core.procfs.read import read_tcp_lines
@@ -116,12 +116,18 @@ def _ports(pid: str, service: str) -> Iterator[TableUsage]:
     )
 
 
+def _used_share_of_tasks(cgroup: str) -> float:
+    limit = proc.number(f"{cgroup}/pids.max")
+    return proc.number(f"{cgroup}/pids.current") / limit if limit else 0
+
+
 def _tasks(context: CheckContext) -> Iterator[TableUsage]:
-    for cgroup, service in own_cgroups(context.services, "pids").items():
+    for own, service in own_cgroups(context.services, "pids").items():
+        cgroup = max(with_parents(own), key=_used_share_of_tasks)
         yield TableUsage(
             check=tables.SERVICE_TASKS.id,
             name="tasks",
-            entries="processes and threads",
+            entries="processes and threads" + f" in {cgroup.rpartition('/')[2]}" * (cgroup != own),
             used=proc.number(f"{cgroup}/pids.current"),
             limit=proc.number(f"{cgroup}/pids.max"),
             command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
