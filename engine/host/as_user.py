@@ -131,7 +131,7 @@ def run_as(
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             cwd=directory,
-            env={**_variables_of(other), **(variables or {})},
+            env={**default_variables(other), **(variables or {})},
             umask=umask,
             start_new_session=True,
             preexec_fn=normal_priority_hook(partial(_become, other) if other else None),
@@ -203,7 +203,8 @@ def _error_number(pid: int) -> int:
     return code if code >= 0 else errno.ETIMEDOUT
 
 
-def _variables_of(user: User | None) -> dict[str, str]:
+def default_variables(user: User | None) -> dict[str, str]:
+    """Return the minimal environment of a program that runs as ``user``."""
     found = {"PATH": SYSTEM_PATH if user else os.environ.get("PATH", SYSTEM_PATH), "LC_ALL": "C"}
     with suppress(KeyError):
         entry = pwd.getpwuid(user.uid if user else os.geteuid())

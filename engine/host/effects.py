@@ -66,6 +66,12 @@ class ProgramTest(ActiveTest):
     ACCOUNT_SETUP = "`rabbitmqctl`, to create the monitoring account", Effect.CHANGE
 
 
+class SandboxTest(ActiveTest):
+    """The programs of services that may run, and only in a sandbox."""
+
+    CONFIGURATION = "a server's test of its configuration, in a sandbox", Effect.NONE
+
+
 _PROGRAMS = {
     ProgramTest.SYSTEM_QUERY: re.compile(
         r"docker|getent|ip6?tables(?:-\w+)*|ipset|journalctl|nft|nsenter|rpm|systemctl"

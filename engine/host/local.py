@@ -19,16 +19,27 @@ from engine.host.effects import (
     LoginTest,
     ProgramTest,
     RequestTest,
+    SandboxTest,
     is_declared,
 )
 from engine.host.handshakes import handshake, handshake_all
+from engine.host.names import ProcessResolver, Resolution
+from engine.host.sandbox import ExecutionContext, SandboxResult, run_in_sandbox
 from engine.host.sockets import Endpoint, Owner, open_socket, socket_in_network
 from engine.host.users import User
 
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = ["HOST", "Endpoint", "LocalHost", "ProgramOutput"]
+__all__ = [
+    "HOST",
+    "Endpoint",
+    "ExecutionContext",
+    "LocalHost",
+    "ProcessResolver",
+    "ProgramOutput",
+    "Resolution",
+]
 
 
 class ProgramOutput(NamedTuple):
@@ -141,6 +152,10 @@ class LocalHost:
             raise socket.gaierror(socket.EAI_NONAME, "The name is invalid") from None
         return tuple(dict.fromkeys(str(it[4][0]) for it in found))
 
+    def resolver_of(self, pid: int, user: User | None) -> ProcessResolver:
+        """Return a resolver with the files and the network of a process, and the rights of ``user``."""
+        return ProcessResolver(pid, user)
+
     def has_address(self, address: str) -> bool:
         """Check whether an IP address belongs to this machine."""
         try:
@@ -149,6 +164,22 @@ class LocalHost:
         except OSError:
             return False
         return True
+
+    def run_sandboxed(
+        self,
+        test: SandboxTest,
+        argv: Sequence[str],
+        context: ExecutionContext,
+        timeout_s: float,
+        inputs: Iterable[str] = (),
+    ) -> SandboxResult:
+        """Run a service's own program so that it cannot affect the machine.
+
+        Raises:
+            OSError: There is no result. ``strerror`` has the reason.
+        """
+        self.counts[test] += 1
+        return run_in_sandbox(argv, context, timeout_s, inputs)
 
     def run(
         self,

@@ -3,6 +3,7 @@
 import ipaddress
 import os
 import re
+import stat
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
@@ -27,6 +28,20 @@ def proc_text(pid: int | str, name: str) -> str:
             return file.read(MAX_PROC_BYTES).decode(errors="replace")
     except OSError:
         return ""
+
+
+def regular_text(path: str) -> str | None:
+    """Return the start of a regular file, or None. A device or a FIFO is not opened."""
+    with suppress(OSError, ValueError):
+        descriptor = os.open(path, os.O_PATH)
+        try:
+            if stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
+                with Path(f"/proc/self/fd/{descriptor}").open("rb") as file:
+                    # A file such as /proc/kmsg has the size 0, and is thus not consumed.
+                    return file.read(min(status.st_size, MAX_PROC_BYTES)).decode(errors="replace")
+        finally:
+            os.close(descriptor)
+    return None
 
 
 def status_numbers(pid: int, field: str) -> list[int]:

@@ -68,18 +68,6 @@ def called_hosts(environment: Mapping[str, str]) -> dict[str, str]:
     return dict(list(hosts.items())[:MAX_NAMES])
 
 
-def dns_query(host: str, query_id: int, record_type: int) -> bytes:
-    """Encode a recursive DNS query (RFC 1035, section 4.1)."""
-    name = b"".join(bytes([len(it)]) + it for it in host.encode().split(b".") if it)
-    return query_id.to_bytes(2) + b"\1\0\0\1\0\0\0\0\0\0" + name + bytes((0, 0, record_type, 0, 1))
-
-
-def has_answer(response: bytes) -> bool:
-    """Check whether a DNS response reports success and contains a record or was truncated."""
-    is_success = len(response) >= 12 and not response[3] & 0x0F
-    return is_success and (any(response[6:8]) or bool(response[2] & 2))
-
-
 class DnsEvaluator:
     """Turns successive lookups into findings. A name that never resolved may simply be unused."""
 

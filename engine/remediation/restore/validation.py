@@ -1,45 +1,67 @@
-"""Runs a server's own test of its configuration, as the user who runs the server."""
+"""Runs a server's own test of its configuration in a sandbox, as the user who runs the server."""
 
 import json
 import posixpath
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 import structlog
 
 from engine.changes.observer import Part
-from engine.changes.read.files import user_name
 from engine.host.as_user import run_as
-from engine.host.users import NOBODY, User, controller_of, parse_user, user_with_name
+from engine.host.effects import SandboxTest
+from engine.host.local import HOST
+from engine.host.sandbox import ROOT, ExecutionContext, SandboxUnavailableError
+from engine.host.units import execution_context, read_unit
+from engine.host.users import NOBODY, User, parse_user, user_with_name
 from engine.remediation.orchestrators.restorer import PartChange
+from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.remediation.orchestrators.tools import ActionRefusedError
 
 log = structlog.get_logger()
 
 
 def passes_test(
-    command: Sequence[str], user: User | None, files: Iterable[str], timeout_s: float
+    command: Sequence[str],
+    user: User | None,
+    files: Iterable[str],
+    timeout_s: float,
+    binding: object = None,
 ) -> bool:
     """Check whether ``command`` accepts ``files``. Its output may quote a secret, and is discarded.
+
+    If the service's ``binding`` is a system unit, the test gets that unit's environment.
 
     Raises:
         ActionRefusedError: The test cannot run, or would run another user's input as root.
     """
     if posixpath.basename(command[0]) == "runuser":  # An earlier release has saved this command.
         user, command = user_with_name(command[2]) or NOBODY, command[4:]
-    if not (user and user.uid):
-        for path in (it for it in (command[0], *files) if it.startswith("/")):
-            if other := controller_of([path]):
-                raise ActionRefusedError(
-                    f"the configuration is not tested as root, because {user_name(other.uid)} "
-                    f"can change {path}"
-                )
+    context = _unit_context(binding)._replace(user=user or ROOT)
     try:
-        return not run_as(user, command, timeout_s).returncode
+        with suppress(SandboxUnavailableError):
+            test = SandboxTest.CONFIGURATION
+            return not HOST.run_sandboxed(test, command, context, timeout_s, files).returncode
+        # Unlike an observer, a fix is about to make the server itself load these files with the
+        # same rights, and to do that untested is the greater risk. Root gets none of the unit's
+        # variables here, because they could load another user's code.
+        variables = context.variables if context.user.uid else None
+        return not run_as(user, command, timeout_s, variables=variables).returncode
     except OSError as error:
-        raise ActionRefusedError(f"the configuration cannot be tested: {error}") from None
+        reason = error.strerror or error
+        raise ActionRefusedError(f"the configuration cannot be tested: {reason}") from None
 
 
-def validate(changes: Sequence[PartChange], parts: Sequence[Part], timeout_s: float) -> None:
+def _unit_context(binding: object) -> ExecutionContext:
+    if isinstance(binding, Systemd) and not binding.user:
+        with suppress(OSError):
+            return execution_context(read_unit(binding.unit))
+    return ExecutionContext()
+
+
+def validate(
+    changes: Sequence[PartChange], parts: Sequence[Part], timeout_s: float, binding: object = None
+) -> None:
     """Run the tests of the restored files. ``parts`` are all parts of the service, in both states.
 
     Raises:
@@ -51,6 +73,6 @@ def validate(changes: Sequence[PartChange], parts: Sequence[Part], timeout_s: fl
         if command := json.loads(text or "[]"):
             files = [it.name for it in parts if it.restore.get("validate") in (text, "[]")]
             user = parse_user(part.restore.get("validate_as", ""))
-            if not passes_test(command, user, files, timeout_s):
+            if not passes_test(command, user, files, timeout_s, binding):
                 log.warning("validation_failed", file=part.name)
                 raise ActionRefusedError(f"{' '.join(command[:2])} rejects the saved {part.name}")

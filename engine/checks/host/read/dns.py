@@ -1,29 +1,23 @@
 """The collector that looks up each service's host names as the service itself would."""
 
-import ctypes
 import os
-import secrets
-import socket
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.host import dns
-from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts, dns_query, has_answer
+from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.read import proc
 from engine.checks.model import CollectorStatus
-from engine.host.processes import path_in_root
+from engine.host.local import HOST
+from engine.host.users import process_user
 
 MAX_SERVICES = 64
 QUERY_TIMEOUT_S = 2.5
-DNS_PORT = 53
 RETRY_UNUSED_MS = 600_000
 """How often a name that has never resolved is looked up again. Each attempt may wait for a timeout."""
-_CLONE_NEWNET = 0x4000_0000
-_A, _AAAA = 1, 28
 
 
 class DnsCollector(Collector):
@@ -83,7 +77,6 @@ class DnsCollector(Collector):
 
     def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
         pid = service.pids[0]
-        is_apart = proc.link(f"/proc/{pid}/ns/net") != proc.link("/proc/self/ns/net")
         for variable, host in _hosts_of(service).items():
             key = (service.name, variable)
             asked_ms, known = self._unused.get(key, (0, None))
@@ -93,7 +86,7 @@ class DnsCollector(Collector):
                     service=service.name,
                     variable=variable,
                     host=host,
-                    error=resolve_inside(pid, host) if is_apart else _resolve_here(host),
+                    error=resolve_inside(pid, host),
                     took_ms=round(1_000 * (time.monotonic() - began_s)),
                     container="".join(service.containers[:1]),
                 )
@@ -113,47 +106,17 @@ def _hosts_of(service: ServiceTarget) -> dict[str, str]:
     return called_hosts({name: it for name, _, it in pairs if os.environ.get(name) != it})
 
 
-def _resolve_here(host: str) -> str:
-    try:
-        socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError) as error:
-        return str(getattr(error, "strerror", "") or error).lower()
-    return ""
-
-
 def resolve_inside(pid: int, host: str) -> str:
-    """Look up ``host`` with the files and the network of process ``pid``. Return the error, or "".
+    """Look up ``host`` with the files, user and network of process ``pid``. Return the error, or "".
 
     Raises:
         PermissionError: This process may not enter the network namespace.
     """
-    hosts, resolver = (
-        proc.read_regular(path_in_root(pid, it)) for it in ("/etc/hosts", "/etc/resolv.conf")
-    )
-    if any(host in it.partition("#")[0].split() for it in hosts.splitlines()):
-        return ""
-    rows = [it.split() for it in resolver.splitlines()]
-    servers = [it[1] for it in rows if len(it) > 1 and it[0] == "nameserver"] or ["127.0.0.1"]
-    domains = [name for it in rows if it[:1] in (["search"], ["domain"]) for name in it[1:]]
-    names = [host, *(f"{host}.{it}" for it in domains[:6] if len(it) < 64)]
-    # A thread cannot safely return from another namespace, so this one is used only once.
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(_query_inside, pid, servers[:3], names).result()
-
-
-def _query_inside(pid: int, servers: list[str], names: list[str]) -> str:
-    with open(f"/proc/{pid}/ns/net", "rb") as namespace:  # noqa: PTH123
-        if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET):
-            raise PermissionError(ctypes.get_errno(), "cannot enter the network namespace")
-    for server in servers:
-        family = socket.AF_INET6 if ":" in server else socket.AF_INET
-        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as client:
-            socket.inet_pton(family, server)  # Reject a name, which connect() would look up.
-            client.settimeout(QUERY_TIMEOUT_S)
-            client.connect((server, DNS_PORT))
-            for name, record_type in ((it, kind) for kind in (_A, _AAAA) for it in names):
-                client.send(dns_query(name, secrets.randbits(16), record_type))
-                if has_answer(client.recv(512)):
-                    return ""
-            return "the name server has no address for it"
-    return "no name server responds"
+    resolver = HOST.resolver_of(pid, process_user(pid))
+    if not resolver.is_shared:
+        return resolver.resolve(host, QUERY_TIMEOUT_S).error
+    try:
+        HOST.look_up(host)
+    except OSError as error:
+        return resolver.obstacle(host) or str(error.strerror or error).lower()
+    return ""

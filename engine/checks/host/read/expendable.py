@@ -6,7 +6,6 @@ import posixpath
 import re
 import shutil
 import stat
-import subprocess
 import time
 import zlib
 from collections import deque
@@ -32,6 +31,8 @@ from engine.checks.host.read.safe_files import (
     open_unused,
 )
 from engine.checks.host.rotation import RotationPolicy, expiring_copy_of
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -327,9 +328,7 @@ def _bytes_of(text: str) -> int:
 
 def _docker(*arguments: str, timeout_s: float = DOCKER_TIMEOUT_S) -> str:
     argv = ("docker", *arguments)
-    try:
-        return subprocess.check_output(
-            argv, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, text=True, timeout=timeout_s
-        )
-    except subprocess.SubprocessError:
-        raise OSError(f"docker {arguments[0]} failed") from None
+    done = HOST.run(ProgramTest.SYSTEM_QUERY, argv, timeout_s, variables=os.environ)
+    if done.returncode:
+        raise OSError(f"docker {arguments[0]} failed")
+    return done.stdout.decode(errors="replace")

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.host.users import ACL_ATTRIBUTE
+from engine.host.users import ACL_ATTRIBUTE, User
 from engine.remediation.actions.reloading import Reload
 from engine.remediation.orchestrators.restorer import PartChange
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
@@ -16,6 +16,7 @@ from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import passes_test, validate
 from tests.unit.changes.test_host_observer import Machine
+from tests.unit.host.test_sandbox import needs_sandbox
 from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot
 
 pytestmark = needs_root
@@ -110,7 +111,9 @@ def test_a_directory_that_is_swapped_for_a_link_redirects_no_write(machine, tmp_
 
 @pytest.fixture
 def server(machine):
-    machine.write("app/caddy", "#!/bin/sh\necho $(id -u) $(id -G) >>ROOT/app/ran-as\n").chmod(0o755)
+    """A server whose test passes only for the user and the groups in ``etc/ids``."""
+    script = '#!/bin/sh\ntouch ROOT/app/ran-as\n[ "$(id -u) $(id -G)" = "$(cat ROOT/etc/ids)" ]\n'
+    machine.write("app/caddy", script).chmod(0o755)
     machine.write("etc/Caddyfile", "one\n")
     machine.unit("ExecStart=ROOT/app/caddy run --config ROOT/etc/Caddyfile")
     return machine
@@ -120,8 +123,18 @@ def test_a_server_is_tested_as_its_observed_user_also_after_it_has_crashed(serve
     start(server)
     server.read()
     server.stop()
-    validate([edit(server, "etc/Caddyfile")], [], 60)
-    assert shell(server.root, "cat app/ran-as") == f"{UID} {UID} {UID + 1}"
+    change = edit(server, "etc/Caddyfile")
+    with pytest.raises(ActionRefusedError, match="rejects"):
+        validate([change], [], 60)
+    server.write("etc/ids", f"{UID} {UID} {UID + 1}")
+    validate([change], [], 60)
+
+
+@needs_sandbox
+def test_the_test_of_an_undo_leaves_no_file(server):
+    server.write("etc/ids", f"{UID} {UID}")
+    assert passes_test([f"{server.root}/app/caddy"], User(UID, UID), [], 60)
+    assert not (server.root / "app/ran-as").exists()
 
 
 async def test_the_test_before_a_certificate_reload_runs_as_the_server(server):
@@ -132,8 +145,8 @@ async def test_the_test_before_a_certificate_reload_runs_as_the_server(server):
     )
     target = ServiceTarget(name="shop", pids=(server.process.pid,))
     files = ServiceFiles(validate=(f"{server.root}/app/caddy",))
+    server.write("etc/ids", f"{UID} {UID}")
     await Reload(Supervisord(f"{server.root}/s.sock", "shop"), target, files).check()
-    assert shell(server.root, "cat app/ran-as") == f"{UID} {UID}"
 
 
 def test_root_runs_no_test_that_another_user_can_change(server):
