@@ -6,7 +6,7 @@ import os
 import posixpath
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from typing import NamedTuple
 
@@ -14,27 +14,32 @@ from msgspec.structs import replace
 
 from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import LOST_LISTENER
+from engine.checks.sites.catalogue import DENIED_PATH, LOST_LISTENER, MISSING_PATH
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
+from engine.walk.denials import concerns, denial_cause
 from engine.walk.errors import (
     RELAYED,
     LoggedError,
-    decisive_error,
     errors_in,
     names_address,
     quoted,
     without_callees,
 )
 from engine.walk.mentions import MentionTests
-from engine.walk.model import Cause, Step, StepResult, System, WalkedService
-from engine.walk.paths import path_cause
-from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
+from engine.walk.model import Cause, Denial, Step, StepResult, System, WalkedService, not_checked
+from engine.walk.paths import path_cause, with_repair
+from engine.walk.relevance import connection_error, rival_of
+from engine.walk.starts import MAX_ERRORS, StartTests
+from engine.walk.suspects import newest_changes, suspected, unproven_cause
 
-MAX_ADDRESSES, MAX_STOPPED, MAX_ERRORS, MAX_LISTENERS = 6, 8, 6, 64
+MAX_ADDRESSES, MAX_STOPPED, MAX_LISTENERS = 6, 8, 64
 RESTARTING_S = 5
+DENIAL_SLACK_S = 15
+"""How much older than the failing request a denial may seem, because the walk takes time."""
+_DENIED = (errno.EACCES, errno.EAFNOSUPPORT)
 _CONNECTION_ERRORS = (errno.ECONNREFUSED, errno.ETIMEDOUT)
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 
@@ -67,6 +72,8 @@ class Inquiry:
         self._idle: dict[str, Cause | None] = {}
         self.steps: list[Step] = []
         self.mentions = MentionTests(system, self.steps)
+        self._starts = StartTests(system, self.steps, self._test_error)
+        self._confined: dict[tuple[str, Address], Cause] = {}
 
     def ask(
         self, name: str, directory: str = "", proxy: str = "", *, tests_calls: bool = True
@@ -79,7 +86,7 @@ class Inquiry:
                 causes = self._causes(service, directory, proxy, tests_calls=tests_calls)
                 self._asked[name] = self._first_confirmed(causes)
             else:
-                self._asked[name] = self._why_not_running(service)
+                self._asked[name] = self._starts.why_not_running(service)
         return self._asked.get(name)
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
@@ -97,23 +104,19 @@ class Inquiry:
         """Yield what each test of a running service finds, the most direct evidence first."""
         name, symptom = service.name, self._symptom
         processes = symptom.processes.get(name) or self._system.processes(name)
-        if cause := waits.suspension(name, processes):
-            self.steps.append(Step(f"{name} is suspended", StepResult.FAILED))
-            yield cause
+        yield from self._halted(name, processes)
         if symptom.is_timeout:
             yield from self._awaited(service, processes)
             yield self._closed_container(name, proxy)
         own, earlier = self._errors(name, proxy)
         if not own:
             self.steps.append(Step(f"{name} is running", StepResult.PASSED))
-        for error in (*own, *earlier)[:MAX_ERRORS]:
-            is_first = symptom.is_failing and error in own[:1]
-            mark = len(self.steps)
-            cause = self._test_error(service, error, "logs", is_first=is_first)
-            if error in own or (cause and cause.is_confirmed):
-                yield cause
-            else:
-                del self.steps[mark:]  # An earlier error that proves nothing is no failed hop.
+        self.mentions.unread_logs(name)
+        doubtful: list[Cause] = []
+        own = yield from self._own_errors(service, own, doubtful)
+        yield from self._earlier_errors(
+            service, earlier[: MAX_ERRORS - len(own)], directory, doubtful
+        )
         yield from self._own_listeners(service)
         for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():
             cause = self._test_call(name, address)
@@ -128,9 +131,79 @@ class Inquiry:
             yield replace(cause, check="")
         if symptom.is_timeout:
             yield waits.own_wait(name, processes)
+        if not own:
+            yield from doubtful
+        if not own or own[0].number == errno.EACCES:
+            yield next((denial_cause(name, it, None) for it in self._denials(name)), None)
         yield from self._unmapped_backends(name, proxy) if proxy and not own else ()
         if own or proxy or directory:
             yield unproven_cause(service, next(iter(own), None), self._system, directory)
+
+    def _halted(self, name: str, processes: Sequence[ProcessState]) -> Iterator[Cause]:
+        """Yield the signal or the cgroup that keeps a service's processes from running."""
+        if cause := waits.suspension(name, processes):
+            self.steps.append(Step(f"{name} is suspended", StepResult.FAILED))
+            yield cause
+        if (cause := self._system.cgroup_cause(name)) and (
+            cause.is_new or self._symptom.is_timeout
+        ):
+            self.steps.append(Step(f"{name} is held by its cgroup", StepResult.FAILED))
+            yield cause
+
+    def _own_errors(
+        self, service: WalkedService, errors: list[LoggedError], doubtful: list[Cause]
+    ) -> Generator[Cause | None, None, list[LoggedError]]:
+        """Test the errors of the failing request, and return those that may have ended it.
+
+        A service may log an old problem with a path at each request, and go on.
+        """
+        remaining = list(errors)
+        for error in errors:
+            is_first = self._symptom.is_failing and error is remaining[0]
+            cause = self._test_error(service, error, "logs", is_first=is_first)
+            if cause and _is_own_file(cause, service) and not cause.is_new:
+                rival = rival_of(error, remaining, self._failure_lines(service.name))
+                if rival or self._symptom.is_timeout or not is_first:
+                    remaining.remove(error)
+                    doubtful.append(replace(cause, is_confirmed=False))
+                    continue
+            yield cause
+        return remaining
+
+    def _earlier_errors(
+        self,
+        service: WalkedService,
+        errors: Sequence[LoggedError],
+        directory: str,
+        doubtful: list[Cause],
+    ) -> Iterator[Cause]:
+        """Test the errors of other requests. The failing request is not known to need their files."""
+        others = [f"{it.rstrip('/')}/" for it in service.directories if it != directory]
+        for error in errors:
+            if directory not in error.line and any(it in error.line for it in others):
+                continue  # The service also runs the scripts of other sites.
+            mark = len(self.steps)
+            cause = self._test_error(service, error, "logs", is_first=False)
+            if not (cause and cause.is_confirmed):
+                del self.steps[mark:]  # An earlier error that proves nothing is no failed hop.
+            elif self._symptom.is_failing and _is_own_file(cause, service):
+                doubtful.append(replace(cause, is_confirmed=False))
+            else:
+                yield cause
+
+    def _failure_lines(self, name: str) -> list[str]:
+        """Return what a service has logged while the request or the visits failed."""
+        span_s = self._symptom.span_s
+        recent = self._system.recent_lines(name) if span_s else ()
+        return [
+            *self._symptom.lines.get(name, ()),
+            *(it.text for it in recent if it.age_s <= span_s),
+        ]
+
+    def _denials(self, name: str) -> list[Denial]:
+        """Return what was denied to a service while the request or the visits failed."""
+        found = self._system.denials(name) if self._symptom.is_failing else None
+        return [it for it in found or () if it.age_s <= self._symptom.span_s + DENIAL_SLACK_S]
 
     def _unmapped_backends(self, name: str, proxy: str) -> Iterator[Cause | None]:
         """Ask the services without a known caller that were contacted and logged an error.
@@ -264,15 +337,41 @@ class Inquiry:
             self._connections[caller, address] = self._system.connect(caller, address)
         number, name = self._connections[caller, address], f"{caller} → {shown(address)}"
         if number is None:
-            step = Step(name, StepResult.UNKNOWN, "not tested")
+            step = not_checked(name, self._system.obstacle(caller, address))
         elif number:
             step = Step(name, StepResult.FAILED, os.strerror(number).lower())
         else:
-            step = Step(name, StepResult.PASSED)
+            step = self._unless_contradicted(name, caller, address)
+            number = errno.EACCES if (caller, address) in self._confined else 0
         step = replace(step, address=self.remote_address(caller, address))
         if step not in self.steps:
             self.steps.append(step)
         return number
+
+    def _unless_contradicted(self, step: str, caller: str, address: Address) -> Step:
+        """Return the step of a passed connection test, which the caller's own failure outranks."""
+        service = self._services.get(caller)
+        if service is None or not self._symptom.is_failing:
+            return Step(step, StepResult.PASSED)
+        lines = (
+            self._failure_lines(caller) if service.is_running else self._system.last_lines(caller)
+        )
+        if denial := next((it for it in self._denials(caller) if concerns(it, address)), None):
+            self._confined[caller, address] = denial_cause(caller, denial, address)
+            return Step(step, StepResult.FAILED, f"denied by {denial.module}")
+        if (error := connection_error(lines, address)) is None:
+            return Step(step, StepResult.PASSED)
+        # The visitors' errors may be older than a repair of the socket's permissions.
+        is_current = not (address.path and self._symptom.span_s)
+        if error.number in _DENIED and is_current:
+            cause = self.mentions.denial(caller, address) or self.mentions.confinement(
+                caller, error
+            )
+            show = shlex.join(("systemctl", "cat", service.unit)) if service.unit else ""
+            self._confined[caller, address] = replace(
+                cause, next_command=cause.next_command or show
+            )
+        return Step(step, StepResult.UNKNOWN, self.mentions.contradiction(caller, error))
 
     def remote_address(self, caller: str, address: Address) -> str:
         """Return ``IP:PORT`` if the address may be that of another machine, and otherwise ""."""
@@ -291,18 +390,20 @@ class Inquiry:
 
     def why_unreachable(self, caller: str, address: Address) -> Cause | None:
         """Explain a connection that has failed."""
+        if confined := self._confined.get((caller, address)):
+            return confined
         number, name = self._connections.get((caller, address)), shown(address)
         servers = self.listening_at(address)
         involved = tuple(dict.fromkeys((*(it.name for it in servers[:1]), caller)))
         if address.path and number == errno.EACCES:
             test = self._system.test_path(caller, address.path, writes=True)
             if test is not None and test.problem is not None:
-                # A link may lead to any file, and a container's path is another one on the host.
-                is_on_route = f"{address.path}/".removeprefix("/var").startswith(
-                    f"{test.path}/".removeprefix("/var")
-                )
-                is_safe = is_on_route and not self._services[caller].is_container
-                cause = path_cause(caller, test, is_tied=True, is_socket=is_safe)
+                cause = path_cause(caller, test, is_tied=True, is_socket=True)
+                if cause.is_confirmed:
+                    owner = "".join(it.name for it in servers[:1])
+                    cause = with_repair(
+                        cause, self._system.access_repair(caller, address.path, owner)
+                    )
                 return replace(cause, services=involved)
         if not address.path and (rule := self._system.firewall(caller, address)):
             # A rule may be meant to keep a service from another machine.
@@ -329,9 +430,9 @@ class Inquiry:
         if not self._system.seems_broken(caller, address):
             return None  # The service has created the file since the connection failed.
         summary = f"{name} listens on {address.path}, but that file no longer exists."
-        restart = shlex.join(("systemctl", "restart", server.unit)) if server.unit else ""
         subject = CheckedObject("path", address.path)
-        return Cause(True, subject, summary, restart, (name,), True, LOST_LISTENER.id)
+        cause = Cause(True, subject, summary, "", (name,), True, LOST_LISTENER.id)
+        return self._starts.with_start(cause, server, address.path)
 
     def _is_held(self, caller: str, address: Address) -> bool:
         return self._system.holder(caller, address.port) is not None
@@ -387,7 +488,9 @@ class Inquiry:
             "and is suspended by a stop signal."
         )
         subject = CheckedObject("address", str(address))
-        return Cause(True, subject, summary, f"kill -CONT {holder.pid}", is_new=True)
+        return Cause(
+            True, subject, summary, f"kill -CONT {holder.pid}", is_new=True, is_repair=True
+        )
 
     def ask_owner(self, address: Address) -> Cause | None:
         """Ask the service that is not running although it should listen on ``address``."""
@@ -426,61 +529,8 @@ class Inquiry:
         if service.name not in self._idle:
             self._idle[service.name] = None
             self.steps.append(Step(f"{service.name} does not listen", StepResult.FAILED))
-            self._idle[service.name] = self._why_no_start(service, None)
+            self._idle[service.name] = self._starts.why_no_start(service)
         return self._idle[service.name]
-
-    def _why_not_running(self, service: WalkedService) -> Cause:
-        name, subject = service.name, CheckedObject("service", service.name)
-        reason = "it was stopped" if service.was_stopped else service.exit
-        self.steps.append(Step(f"{name} is not running", StepResult.FAILED, reason))
-        if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
-            summary = f"{name} was killed ({reason})."
-            return Cause(True, subject, summary, service.log_command, (name,), True)
-        invalid = decisive_error(self._system.test_configuration(name))
-        if service.was_stopped:
-            start = shlex.join(("systemctl", "start", service.unit)) if service.unit else ""
-            note = f" Its configuration test fails: {quoted(invalid)}." if invalid else ""
-            return Cause(
-                True, subject, f"{name} was stopped.{note}", "" if note else start, (name,)
-            )
-        return self._why_no_start(service, invalid)
-
-    def _why_no_start(self, service: WalkedService, invalid: LoggedError | None) -> Cause:
-        """Test the error of a service's configuration test (``invalid``), or those of its last start."""
-        name, subject = service.name, CheckedObject("service", service.name)
-        errors = [invalid] if invalid else errors_in(self._system.last_lines(name))[:MAX_ERRORS]
-        errors = [self.mentions.located(name, it) for it in errors]
-        verb = "fails its configuration test" if invalid else "logged"
-        cause = None
-        for tested in (
-            self._test_error(service, it, verb, is_first=it is errors[0]) for it in errors
-        ):
-            if tested is not None and tested.is_confirmed:
-                cause = tested
-                break
-            cause = cause or tested
-        error = next(iter(errors), None)
-        source = blamed_file(name, error, self._system) if error is not None else None
-        if cause is not None and cause.is_confirmed:
-            if source is not None and source.path != cause.object.name:
-                note = f" The error is in {source.path} ({source.attributes})."
-                cause = replace(cause, summary=cause.summary + note)
-            return cause
-        if invalid is not None and source is not None:
-            summary = f"{name} cannot start, because {source.path} ({source.attributes}) is invalid: {quoted(invalid)}."
-            return Cause(
-                True,
-                CheckedObject("path", source.path),
-                summary,
-                service.log_command,
-                (name,),
-                True,
-            )
-        summary = f"{name} has exited ({service.exit}), and no error was found in its log."
-        suspect = unproven_cause(service, error, self._system)
-        if error is None and suspect is not None:
-            return replace(suspect, summary=f"{summary} {suspect.summary}")
-        return suspect or cause or Cause(False, subject, summary, service.log_command, (name,))
 
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
         name = service.name
@@ -524,7 +574,20 @@ def _stem(name: str) -> str:
 
 def _unless_old(cause: Cause | None) -> Cause | None:
     """Keep the confirmation of a problem that nothing ties to the failing request only if it is new."""
-    return cause if cause is None or cause.is_new else suspected(cause)
+    if cause is None or cause.is_new:
+        return cause
+    if cause.is_repair and cause.object.kind == "path":  # The path may be closed on purpose.
+        command = shlex.join(("namei", "-l", cause.object.name))
+        cause = replace(cause, next_command=command, is_repair=False)
+    return suspected(cause)
+
+
+def _is_own_file(cause: Cause, service: WalkedService) -> bool:
+    """Check whether a cause is a missing or closed file of ``service``, as opposed to a dependency."""
+    is_file = cause.check in (DENIED_PATH.id, MISSING_PATH.id) and not _SOCKET.search(
+        cause.object.name
+    )
+    return is_file and cause.services == (service.name,)
 
 
 def _was_refused(errors: Sequence[LoggedError], address: Address) -> bool:

@@ -1,6 +1,7 @@
 """Tests the paths, host names and ports that an error mentions, without connecting to anything. No I/O."""
 
 import errno
+import os
 import posixpath
 import shlex
 
@@ -11,10 +12,22 @@ from engine.checks.sites.catalogue import LOST_LISTENER
 from engine.core.net.host_names import is_address
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local
-from engine.walk.errors import LoggedError, names_address, without_callees
-from engine.walk.model import Cause, PathProblem, Step, StepResult, System, WalkedService
+from engine.walk.addresses import is_local, shown
+from engine.walk.denials import concerns, denial_cause
+from engine.walk.errors import LoggedError, names_address, quoted, without_callees
+from engine.walk.model import (
+    Cause,
+    PathProblem,
+    Step,
+    StepResult,
+    System,
+    WalkedService,
+    not_checked,
+)
 from engine.walk.paths import EXPECTED_PROBLEMS, path_cause
+
+CONFINEMENT = "confinement"
+"""The kind of a cause's object if a service is denied what its user may do."""
 
 
 class MentionTests:
@@ -34,6 +47,40 @@ class MentionTests:
         found = tuple(it for it, test in tests if test and test.problem is not PathProblem.MISSING)
         source = error.source or ("" if error.number else "".join(found[:1]))
         return error._replace(paths=(*error.paths, *found), source=source)
+
+    def unread_logs(self, name: str) -> None:
+        """Add a step if some of a service's logs could not be read."""
+        if reasons := self._system.unread_logs(name):
+            self._add(not_checked(f"log of {name}", " and ".join(reasons[:2])))
+
+    def _add(self, step: Step) -> None:
+        self._steps += () if step in self._steps else (step,)
+
+    def contradiction(self, name: str, error: LoggedError) -> str:
+        """Describe a test that has passed although the service has logged ``error``."""
+        lacking = "the moment and the process of that failure"
+        if error.number in (errno.EACCES, errno.EROFS, errno.EAFNOSUPPORT):
+            lacking = ", ".join(self._system.restrictions(name))
+            lacking = lacking or "SELinux, AppArmor or system call filters"
+        logged = os.strerror(error.number).lower() if error.number else "a failure"
+        return f"the test passes, but {name} logs {logged}; the test does not imitate {lacking}"
+
+    def denial(self, name: str, target: Address) -> Cause | None:
+        """Return the denial by SELinux or AppArmor that explains a logged error about ``target``."""
+        if (denials := self._system.denials(name)) is None:
+            self._add(not_checked("SELinux and AppArmor", "no audit log can be read"))
+        found = next((it for it in denials or () if concerns(it, target)), None)
+        if found is None:
+            return None
+        self._add(Step(f"{found.module} denies {name}", StepResult.FAILED, shown(target)))
+        return denial_cause(name, found, target)
+
+    def confinement(self, name: str, error: LoggedError) -> Cause:
+        """Return a service's confinement as the suspect for an error that its user does not meet."""
+        known = ", ".join(self._system.restrictions(name))
+        summary = f"{name} reports {quoted(error)}, although its user has that access."
+        summary += f" {name} is also restricted by {known}." if known else ""
+        return Cause(False, CheckedObject(CONFINEMENT, name), summary, services=(name,))
 
     def rule(self, name: str, mentioned: Address) -> Cause | None:
         """Evaluate the firewall for an address from a log. Nothing is sent, not even a DNS query."""
@@ -73,15 +120,19 @@ class MentionTests:
         hosts = dict.fromkeys(it.host for it in service.calls if not is_local(it))
         named = [it for it in hosts if it in error.line.lower() and not is_address(it)]
         for host in named[:2]:
-            found, step = (
-                self._system.resolve(service.name, host),
+            test, step = (
+                self._system.test_name(service.name, host),
                 f"{service.name} resolves {host}",
             )
-            if found:
-                self._steps.append(Step(step, StepResult.PASSED))
-            elif found is not None:
+            if test.result is StepResult.PASSED:
+                detail = self.contradiction(service.name, error._replace(number=0))
+                self._steps.append(Step(step, StepResult.UNKNOWN, detail))
+            elif test.result is StepResult.UNKNOWN:
+                self._steps.append(not_checked(step, test.reason))
+            else:
                 self._steps.append(Step(step, StepResult.FAILED, "no address"))
-                summary = f"{service.name} cannot resolve {host}."
+                reason = test.reason and f", because {test.reason}"
+                summary = f"{service.name} cannot resolve {host}{reason}."
                 command = shlex.join(("getent", "ahosts", host))
                 return Cause(True, CheckedObject("host", host), summary, command, (service.name,))
         return None
@@ -89,14 +140,26 @@ class MentionTests:
     def paths(self, name: str, error: LoggedError) -> Cause | None:
         """Test the paths that an error mentions, as the service's user."""
         expected = EXPECTED_PROBLEMS.get(error.number, ())
-        suspect = None
+        suspect, passed = None, list[str]()
         # The file in which an error arose was readable, and need not be writable.
         for path in (it for it in error.paths if it != error.source or not error.number):
             writes = bool(expected) and error.number != errno.ENOENT
             test = self._system.test_path(name, path, writes=writes)
-            if test is None:
-                continue
             step = f"{name} → {redact_example(path)}"
+            is_open = test is None or test.problem in (
+                None,
+                PathProblem.NOT_WRITTEN,
+                PathProblem.READ_ONLY,
+            )
+            if (
+                error.number == errno.EACCES
+                and is_open
+                and (cause := self.denial(name, Address(path=path)))
+            ):
+                return cause
+            if test is None:
+                self._add(not_checked(step, self._system.obstacle(name, Address(path=path))))
+                continue
             if test.problem in expected or (not expected and test.problem is PathProblem.NOT_READ):
                 test = test._replace(
                     path=test.path if test.attributes else redact_example(test.path)
@@ -113,5 +176,16 @@ class MentionTests:
                     return path_cause(name, test, is_tied=bool(expected) and not is_guess)
                 suspect = suspect or path_cause(name, test, is_tied=False)
             if test.problem is None and expected:
-                self._steps.append(Step(step, StepResult.PASSED, "accessible"))
-        return suspect
+                passed.append(step)
+        # An error may name several paths, of which only one has the problem.
+        self._steps += (
+            Step(it, StepResult.UNKNOWN, self.contradiction(name, error)) for it in passed
+        )
+        if (
+            passed
+            and error.number in (errno.EACCES, errno.EROFS)
+            and self._system.restrictions(name)
+        ):
+            return self.confinement(name, error)
+        ports = error.addresses if error.number == errno.EACCES else ()
+        return next(filter(None, (self.denial(name, it) for it in ports)), suspect)

@@ -14,6 +14,7 @@ from engine.checks.sites.targets import PageTarget
 from engine.topology.health import Availability
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
+from engine.walk.repairs import Repair
 
 NEW_S = 3_600
 """A path that has changed within this time counts as a new problem."""
@@ -39,6 +40,11 @@ class Step(msgspec.Struct, frozen=True):
     """The ``IP:PORT`` on another machine that the test has connected to, or tried to."""
 
 
+def not_checked(name: str, reason: str) -> Step:
+    """Return the step of a test that could not run."""
+    return Step(name, StepResult.UNKNOWN, f"not checked, because {reason}")
+
+
 class Cause(msgspec.Struct, frozen=True):
     """Why a walk ends where it does."""
 
@@ -55,6 +61,8 @@ class Cause(msgspec.Struct, frozen=True):
     """The id of the check that stands for this kind of cause, if one does."""
     node: str = ""
     """The node that found the cause. Empty in a walk that stays on one machine."""
+    is_repair: bool = False
+    """Whether ``next_command`` removes the cause. Any other command only shows something."""
 
 
 class Walk(msgspec.Struct, frozen=True):
@@ -154,6 +162,7 @@ class PathProblem(StrEnum):
     NOT_WRITTEN = "cannot write to"
     READ_ONLY = "read-only"
     FULL = "full"
+    NOT_EXECUTED = "cannot execute"
 
 
 class PathTest(NamedTuple):
@@ -172,6 +181,46 @@ class PathTest(NamedTuple):
     """The time since the path changed or, if it is missing, since its directory did."""
     was_restricted: bool = False
     """Whether its owner or mode was set later than its content."""
+
+
+class UnitPath(NamedTuple):
+    """A path that a setting of a unit requires, and that has a problem."""
+
+    setting: str
+    path: str
+    test: PathTest
+    is_met: bool
+    """Whether systemd reports that the last start failed at this kind of setting."""
+
+
+class ConfigurationTest(NamedTuple):
+    """The result of a server's own test. The test has passed if both fields are empty."""
+
+    errors: Sequence[str] = ()
+    obstacle: str = ""
+    """Why the test could not run."""
+
+
+class NameTest(NamedTuple):
+    """The result of a lookup with a service's resolver, and the reason if that is known."""
+
+    result: StepResult
+    reason: str = ""
+
+
+class Denial(NamedTuple):
+    """An access that SELinux or AppArmor has denied."""
+
+    module: str
+    age_s: float
+    pid: int
+    program: str
+    operation: str
+    rule: str
+    """The profile, or the types of the process and of the object."""
+    path: str = ""
+    port: int = 0
+    is_network: bool = False
 
 
 class Response(NamedTuple):
@@ -223,6 +272,46 @@ class System(Protocol):
 
     def test_configuration(self, service: str) -> Sequence[str]:
         """Return the output of the server's own configuration test, if it has one and that fails."""
+        ...
+
+    def configuration_test(self, service: str) -> ConfigurationTest | None:
+        """Run the server's own configuration test in a sandbox, if it has one."""
+        ...
+
+    def unit_paths(self, service: str) -> Sequence[UnitPath]:
+        """Return the paths that a service's unit requires and cannot use."""
+        ...
+
+    def test_name(self, service: str, host: str) -> NameTest:
+        """Look up a host name with the files, the user and the network of a service."""
+        ...
+
+    def obstacle(self, service: str, target: Address) -> str:
+        """Return why an address or a path could not be tested as ``service``."""
+        ...
+
+    def unread_logs(self, service: str) -> Sequence[str]:
+        """Return why the logs that were requested so far are incomplete."""
+        ...
+
+    def denials(self, service: str) -> Sequence[Denial] | None:
+        """Return a service's denials, newest first, or None if the audit log cannot be read."""
+        ...
+
+    def restrictions(self, service: str) -> Sequence[str]:
+        """Return the known restrictions of a service that the tests do not imitate."""
+        ...
+
+    def cgroup_cause(self, service: str) -> Cause | None:
+        """Return the cgroup that freezes a service, or the memory limit that slows it down."""
+        ...
+
+    def access_repair(self, caller: str, socket: str, server: str) -> Repair:
+        """Return how to let ``caller`` reach a socket. ``server`` is empty if it is unknown."""
+        ...
+
+    def start_repair(self, service: str, socket: str) -> Repair:
+        """Return how to start a service or, with ``socket``, to make it create that file again."""
         ...
 
     def last_lines(self, service: str) -> Sequence[str]:

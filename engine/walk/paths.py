@@ -4,12 +4,24 @@ import errno
 import re
 import shlex
 
+from msgspec.structs import replace
+
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH
 from engine.walk.model import NEW_S, Cause, PathProblem, PathTest
+from engine.walk.repairs import Repair
 
-_DENIED = (PathProblem.NOT_ENTERED, PathProblem.NOT_READ, PathProblem.NOT_WRITTEN)
-_NEEDED_FILE = re.compile(r"^/(?:etc|usr)/|\.(?:php|py|rb|[cm]?js|so|conf|ini|env|pem|key)$")
+_DENIED = (
+    PathProblem.NOT_ENTERED,
+    PathProblem.NOT_READ,
+    PathProblem.NOT_WRITTEN,
+    PathProblem.NOT_EXECUTED,
+)
+_NEEDED_FILE = re.compile(
+    r"^/etc/|^/usr/[^/]+/[^/]+/|\.(?:php|py|rb|[cm]?js|so|conf|ini|env|pem|key)$"
+)
+"""A start script looks for its runtime in places such as /usr/java, whose parents change often."""
+_LOG = re.compile(r"/logs?(?:/|$)|[._-]log$")
 _BUSY = re.compile(r"/root|/(?:home|var/(?:lib|log|spool))/[^/]+")
 """Paths that are private by design, and whose content changes all the time."""
 _RUNTIME = ("/run/", "/var/run/", "/tmp/", "/var/tmp/")  # noqa: S108 - Only compared.
@@ -26,18 +38,13 @@ EXPECTED_PROBLEMS: dict[int, tuple[PathProblem, ...]] = {
 def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool = False) -> Cause:
     """Describe a failed test. ``is_tied`` says that the failing request has met the same problem.
 
-    Only the socket of a route gets a command that changes something, because a log could name any path.
+    The command changes nothing, because a log could name any path.
     """
     path, command = test.path, shlex.join(("namei", "-l", test.path))
     if test.problem is PathProblem.MISSING:
         summary = f"{service} needs {path}, which does not exist."
     elif test.problem in _DENIED:
         summary = f"{service} runs as {test.user} and {test.problem} {path} ({test.attributes})."
-        is_home = path == "/root" or path.rpartition("/")[0] == "/home"
-        if is_socket and test.is_certain and not is_home:
-            rights = "g+x" if test.problem is PathProblem.NOT_ENTERED else "g+rw"
-            steps = (("chgrp", test.group, path), ("chmod", rights, path))
-            command = " && ".join(map(shlex.join, steps))
     else:
         summary = f"{service} cannot write to {path}, because its file system is {test.problem}."
         command = shlex.join(("findmnt", "-o", "+AVAIL", "-T", path))
@@ -46,6 +53,8 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     is_routine = test.problem is PathProblem.MISSING and not _NEEDED_FILE.search(path)
     if test.problem in (PathProblem.NOT_ENTERED, PathProblem.NOT_READ):
         is_routine = bool(_BUSY.fullmatch(path)) and not test.was_restricted
+    if test.problem in _DENIED and _LOG.search(path) and not is_socket:
+        is_routine = not test.was_restricted  # Each line of another writer makes a log look new.
     # A sandbox makes most paths read-only by design.
     is_routine = is_routine or test.problem is PathProblem.READ_ONLY
     # The finding would rule out the restart that creates the path again.
@@ -57,3 +66,10 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
         is_new=test.problem is PathProblem.FULL or (test.age_s < NEW_S and not is_routine),
         check="" if is_file_system or is_runtime else check.id,
     )
+
+
+def with_repair(cause: Cause, repair: Repair) -> Cause:
+    """Return ``cause`` with the command of a repair, or else with its advice."""
+    if repair.command:
+        return replace(cause, next_command=repair.command, is_repair=True)
+    return replace(cause, summary=f"{cause.summary} {repair.advice}".rstrip())

@@ -23,7 +23,15 @@ def suspension(name: str, processes: Sequence[ProcessState]) -> Cause | None:
         return None
     pids = " ".join(str(it.pid) for it in processes if it.state == "stopped")
     summary = f"The processes of {name} are suspended by a stop signal."
-    return Cause(True, CheckedObject("service", name), summary, f"kill -CONT {pids}", (name,), True)
+    return Cause(
+        True,
+        CheckedObject("service", name),
+        summary,
+        f"kill -CONT {pids}",
+        (name,),
+        True,
+        is_repair=True,
+    )
 
 
 def awaited_peer(processes: Sequence[ProcessState]) -> tuple[Peer, int] | None:

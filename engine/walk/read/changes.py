@@ -1,14 +1,15 @@
 """Finds the files of a service that have changed lately. No link is followed, and no file is opened."""
 
-import heapq
+import math
 import os
 import re
 import stat
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
+from typing import NamedTuple
 
 from engine.checks.host.read import proc
 from engine.host.processes import (
@@ -18,6 +19,7 @@ from engine.host.processes import (
     process_tree,
     status_numbers,
 )
+from engine.host.users import User
 from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago
@@ -26,13 +28,16 @@ MAX_ENTRIES, MAX_CHANGED, RECENT_S, SEARCH_S = 100_000, 8, 86_400, 1.0
 _NOT_SEARCHED = frozenset(
     {".git", "__pycache__", "cache", "log", "logs", "tmp", "temp", "sessions"}
 )
-_WRITTEN = re.compile(r"\.(?:log|pid|lock|db|sqlite3?|rdb|aof|tmp)(?:[.-]\w+)?$|/var/log/")
+_WRITTEN = re.compile(
+    r"(?:\.(?:pid|lock|db|sqlite3?|rdb|aof|tmp|sw[op]|out|err)|[._]log)(?:[.-]\w+|[.-][\d_-]+(?:\.\w+)?)?$"
+    r"|/var/log/|^/proc/\d+/root/run/"
+)
 MAX_WORKERS = 4
 _WRITABLE_MAPPING = re.compile(r" rw-s [^/\n]*(/.*)")
 _SETTINGS_OR_CODE = re.compile(
     r"\.(?:conf|cfg|cnf|ini|toml|ya?ml|xml|properties|env|htaccess"
-    r"|php|inc|py|e?rb|pl|lua|sh|[cm]?js|ts|[jw]ar|twig|tm?pl|html)$"
-    r"|(?:conf|settings|package)[^/]*\.json$|/(?:bin|conf|config|etc)/"
+    r"|php|inc|py|e?rb|pl|lua|sh|[cm]?js|ts|[jw]ar|twig|tm?pl|html|so|node|pem|crt|key)$"
+    r"|(?:conf|settings|package)[^/]*\.json$|/(?:bin|conf|config|etc|node_modules|vendor|\w+-packages)/"
 )
 _ROTATED = re.compile(r"[.-]\d+(?:\.\w+)?$")
 _SHARED = re.compile(r"/?|/(?:root|home|tmp|var|run|etc|srv|opt|usr(?:/local)?(?:/\w+)?|s?bin|lib)")
@@ -54,8 +59,18 @@ def directories_named(names: Iterable[str], *, with_state: bool) -> Iterator[str
     yield from (f"{it}/{stem}" for stem in name_stems(names) for it in bases)
 
 
-def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
-    """Return the files below some directories of process ``pid`` that changed last."""
+class ServiceRun(NamedTuple):
+    """The users of a service, and the Unix times between which it last ran."""
+
+    users: Sequence[User] = ()
+    from_s: float = math.inf
+    to_s: float = math.inf
+
+
+def changed_files(
+    pid: int, directories: Iterable[str], run: ServiceRun | None = None
+) -> list[ChangedFile]:
+    """Return the last changes below some directories of process ``pid``, except those of its own ``run``."""
     root, now_s = f"/proc/{pid}/root", time.time()
     pending: list[str] = []
     for directory in (searched := list(directories)):
@@ -67,8 +82,10 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
         # A deletion on the way to a searched directory, such as one that an error names, counts.
         if not any(f"{root}{it}/".startswith(f"{path}/") for it in searched):
             found.pop(path, None)
+    newest = sorted(found.items(), key=lambda it: -it[1].st_ctime)
+    foreign = (it for it in newest if not _is_output(pid, *it, run or ServiceRun()))
     changed: list[ChangedFile] = []
-    for path, status in heapq.nlargest(MAX_CHANGED, found.items(), key=lambda it: it[1].st_ctime):
+    for path, status in islice(foreign, MAX_CHANGED):
         shown, age_s = printable(path.removeprefix(root)), max(0, now_s - status.st_ctime)
         if not stat.S_ISDIR(status.st_mode) or status.st_ctime > status.st_mtime + 1:
             changed.append(ChangedFile(shown, attributes_of(status), age_s))
@@ -77,6 +94,26 @@ def changed_files(pid: int, directories: Iterable[str]) -> list[ChangedFile]:
             what = "deleted" if missing else "a file was deleted or renamed"
             changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
     return changed
+
+
+def _is_output(pid: int, path: str, status: os.stat_result, run: ServiceRun) -> bool:
+    """Check for data that a service's user wrote while the service ran, or a log that it can still write."""
+    name, is_restricted = (
+        path.removeprefix(f"/proc/{pid}/root"),
+        status.st_ctime > status.st_mtime + 2,
+    )
+    if stat.S_ISDIR(status.st_mode):
+        return not is_restricted and name.startswith(("/var/log/", "/run/"))
+    if _WRITTEN.search(path) and not _SETTINGS_OR_CODE.search(name):
+        return any(_may_write(it, status) for it in run.users)
+    is_own = any(0 < it.uid == status.st_uid for it in run.users) and stat.S_ISREG(status.st_mode)
+    is_code = status.st_mode & stat.S_IXUSR or _SETTINGS_OR_CODE.search(name)
+    return is_own and not (is_restricted or is_code) and run.from_s <= status.st_mtime <= run.to_s
+
+
+def _may_write(user: User, status: os.stat_result) -> bool:
+    shift = 6 if user.uid == status.st_uid else 3 * (status.st_gid in (user.gid, *user.groups))
+    return not user.uid or bool(status.st_mode >> shift & 2)
 
 
 def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]:
@@ -134,6 +171,8 @@ def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_res
 
 def _is_own_writing(path: str, status: os.stat_result) -> bool:
     """Check for a file that services write, unless it was given another owner or mode since."""
+    if not (stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)):
+        return True
     return bool(_WRITTEN.search(path)) and (
         status.st_ctime <= status.st_mtime + 2 or _ROTATED.search(path) is not None
     )

@@ -1,5 +1,6 @@
 """Reads the end of a service's log files, of its journal and of its containers' output."""
 
+import errno
 import os
 import re
 import stat
@@ -15,7 +16,9 @@ from typing import NamedTuple
 import msgspec
 
 from engine.checks.traffic.read.processes import process_tree, written_files
-from engine.host.as_user import may_read, run_as
+from engine.host.as_user import may_read
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST, ProgramOutput
 from engine.host.users import controller_of
 from engine.walk.errors import decisive_error
 from engine.walk.log_times import dated
@@ -28,6 +31,8 @@ RECENT_S, CRASH_LOOP_S = 300, 15
 _LOG_NAME = re.compile(r"(?:[._-](?:log|err|out)|/logs?/[^.]+)$")
 _NOT_ERRORS = re.compile(r"(?:access|slow|audit|bin|wtmp|btmp|lastlog|mail|auth)[^/]*$")
 _OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log", "*/log*/*/*.log")
+_JOURNAL = "the journal"
+_NO_JOURNAL = re.compile(rb"No journal files|not seeing messages")
 _DESCRIPTOR = re.compile(r"/proc/\d+/fd/\d+")
 
 
@@ -42,7 +47,7 @@ def _opened(path: str) -> Generator[tuple[int, os.stat_result]]:
         if not stat.S_ISREG(status.st_mode) or (
             controller is not None and not may_read(controller, real_path, status.st_ino)
         ):
-            raise PermissionError(path)
+            raise PermissionError(errno.EACCES, "it is no regular file, or an unsafe link")
         with Path(f"/proc/self/fd/{handle}").open("rb") as file:
             yield file.fileno(), status
     finally:
@@ -62,19 +67,28 @@ def file_lines(
 
     Nothing is read unless the file has the device and inode in ``identity``, if that is given.
     """
-    with suppress(OSError), _opened(path) as (descriptor, status):
-        if identity not in (None, (status.st_dev, status.st_ino)):
-            return []
-        offset = max(0, status.st_size - MAX_BYTES) if start is None else start
-        lines = os.pread(descriptor, MAX_BYTES, offset).decode(errors="replace").splitlines()
-        return lines[-MAX_LINES:] if start is None else lines[:MAX_LINES]
+    with suppress(OSError):
+        return _read_lines(path, start, identity)
     return []
 
 
+def _read_lines(path: str, start: int | None, identity: tuple[int, int] | None) -> list[str]:
+    with _opened(path) as (descriptor, status):
+        if identity not in (None, (status.st_dev, status.st_ino)):
+            raise OSError(errno.ESTALE, "it was replaced")
+        offset = max(0, status.st_size - MAX_BYTES) if start is None else start
+        lines = os.pread(descriptor, MAX_BYTES, offset).decode(errors="replace").splitlines()
+        return lines[-MAX_LINES:] if start is None else lines[:MAX_LINES]
+
+
+def _query(*argv: str) -> ProgramOutput:
+    return HOST.run(ProgramTest.SYSTEM_QUERY, argv, TOOL_TIMEOUT_S)
+
+
 def tool_output(*argv: str) -> str:
-    """Return what a program prints, or "" if it cannot run."""
+    """Return what a system tool prints, or "" if it cannot run."""
     with suppress(OSError):
-        return run_as(None, argv, TOOL_TIMEOUT_S).stdout.decode(errors="replace")
+        return _query(*argv).stdout.decode(errors="replace")
     return ""
 
 
@@ -84,11 +98,20 @@ class _Entry(NamedTuple):
     text: str
 
 
-def _journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
+def read_journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
+    """Return the last lines of the journal that match.
+
+    Raises:
+        OSError: There is no journal, or this user cannot read it.
+    """
     fields = "--output-fields=MESSAGE,_SYSTEMD_UNIT,_SYSTEMD_USER_UNIT"
-    options = ("--quiet", "--no-pager", "--all", "--output=json", fields, f"--lines={limit}")
+    options = ("--no-pager", "--all", "--output=json", fields, f"--lines={limit}")
     found: list[_Entry] = []
-    for row in tool_output("journalctl", *options, *matches).splitlines():
+    done = _query("journalctl", *options, *matches)
+    if not done.stdout and (done.returncode or _NO_JOURNAL.search(done.stderr)):
+        reason = done.stderr.decode(errors="replace").partition("\n")[0].rstrip(".")
+        raise OSError(errno.EIO, reason[:100] or "journalctl has failed")
+    for row in done.stdout.splitlines():
         with suppress(msgspec.DecodeError, ValueError, TypeError, KeyError):
             entry = msgspec.json.decode(row)
             message, at_s = entry.get("MESSAGE") or "", int(entry["__REALTIME_TIMESTAMP"]) / 1e6
@@ -99,6 +122,10 @@ def _journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
             unit = f"user/{own}" if own else str(entry.get("_SYSTEMD_UNIT"))
             found += (_Entry(unit, at_s, it) for it in text.splitlines())
     return found
+
+
+def _output_name(container: str) -> str:
+    return f"the output of the container {container}"
 
 
 def _is_error_log(path: str) -> bool:
@@ -138,6 +165,35 @@ class ServiceLogs:
         self._services, self._now_s = services, time.time()
         self._recent: dict[str, list[LogLine]] = {}
         self._has_docker = True
+        self._failures: dict[str, str] = {}
+        """Why a file, a container's output or the journal could not be read."""
+
+    def unread(self, name: str) -> list[str]:
+        """Return why the lines that were read for a service are incomplete."""
+        service = self._services[name]
+        for path in service.log_files:
+            with self._noting(path), suppress(FileNotFoundError):
+                Path(path).stat()
+        sources = [*self._files(service), *map(_output_name, service.containers)]
+        sources += [_JOURNAL] * bool(service.unit or service.user_unit)
+        failed = (self._failures.get(it) for it in dict.fromkeys((*sources, *service.log_files)))
+        found = list(filter(None, failed))
+        if os.geteuid() and not all(os.access(f"/proc/{it}/fd", os.R_OK) for it in service.pids):
+            found.append("only root can find the logs of another user's process")
+        return found or ([] if sources else ["no log file was found"])
+
+    @contextmanager
+    def _noting(self, source: str) -> Generator[None]:
+        """Record a failure to read ``source``, instead of raising it."""
+        try:
+            yield
+        except OSError as error:
+            self._failures[source] = f"{source} cannot be read ({error.strerror or error})"
+
+    def _journal(self, matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
+        with self._noting(_JOURNAL):
+            return read_journal(matches, limit)
+        return []
 
     @cached_property
     def _open_files(self) -> dict[str, dict[tuple[int, int], str]]:
@@ -154,7 +210,10 @@ class ServiceLogs:
     def _lines(self, path: str, start: int | None = None) -> list[str]:
         """Read a log. A process can make its descriptor lead to a file that it may not read."""
         opened = (at for own in self._open_files.values() for at, it in own.items() if it == path)
-        return file_lines(path, start, next(opened, None) if _DESCRIPTOR.fullmatch(path) else None)
+        identity = next(opened, None) if _DESCRIPTOR.fullmatch(path) else None
+        with self._noting(path):
+            return _read_lines(path, start, identity)
+        return []
 
     def _files(self, service: WalkedService) -> list[str]:
         found = dict(self._open_files[service.name])
@@ -196,7 +255,7 @@ class ServiceLogs:
 
     def _journal_since(self, since_s: float) -> list[_Entry]:
         has_units = any(it.unit or it.user_unit for it in self._services.values())
-        return _journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES) if has_units else []
+        return self._journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES) if has_units else []
 
     def _output(
         self, service: WalkedService, journal: Sequence[_Entry], since_s: float
@@ -206,18 +265,28 @@ class ServiceLogs:
 
     def _container_output(self, service: WalkedService, since_s: float = 0) -> list[_Entry]:
         found: list[_Entry] = []
-        for name in service.containers[:MAX_CONTAINERS] if self._has_docker else ():
-            options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
-            try:
-                result = run_as(None, ("docker", "logs", *options, "--", name), TOOL_TIMEOUT_S)
-            except OSError:
-                self._has_docker = False  # Each further call would wait as long.
-                break
-            for row in (result.stdout + result.stderr).decode(errors="replace").splitlines():
+        for name in service.containers[:MAX_CONTAINERS]:
+            rows: list[str] = []
+            with self._noting(_output_name(name)):
+                rows = self._docker_logs(name, since_s)
+            for row in rows:
                 stamp, _, text = row.partition(" ")
                 with suppress(ValueError):
                     found.append(_Entry(name, datetime.fromisoformat(stamp).timestamp(), text))
         return sorted(found, key=lambda it: it.at_s)
+
+    def _docker_logs(self, container: str, since_s: float) -> list[str]:
+        if not self._has_docker:
+            raise TimeoutError("Docker does not answer")
+        options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
+        try:
+            result = _query("docker", "logs", *options, "--", container)
+        except OSError:
+            self._has_docker = False  # Each further call would wait as long.
+            raise
+        if result.returncode:
+            raise OSError(errno.EIO, "`docker logs` has failed")
+        return (result.stdout + result.stderr).decode(errors="replace").splitlines()
 
     @cached_property
     def _recent_journal(self) -> list[_Entry]:
@@ -244,7 +313,7 @@ class ServiceLogs:
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
         """Return the output of a service's last start, and the last lines of its files."""
         matches = (f"_SYSTEMD_INVOCATION_ID={invocation}", "+", f"INVOCATION_ID={invocation}")
-        entries = _journal(matches) if invocation else []
+        entries = self._journal(matches) if invocation else []
         error = decisive_error(found := [it.text for it in entries])
         if error is not None and not error.is_launchers:
             return found
@@ -252,7 +321,7 @@ class ServiceLogs:
         if not has_error and (service.unit or service.user_unit):
             # In a crash loop, the newest start may not have failed yet.
             own = f"_SYSTEMD_USER_UNIT={service.user_unit}"
-            earlier = _journal([f"--unit={service.unit}" if service.unit else own])[-100:]
+            earlier = self._journal([f"--unit={service.unit}" if service.unit else own])[-100:]
             since_s = entries[0].at_s - CRASH_LOOP_S if entries else 0
             entries = [it for it in earlier if it.at_s >= since_s]
         if refusal := self._start_error(service):

@@ -38,7 +38,7 @@ def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> P
     is_missing = problem is PathProblem.MISSING
     status = (root / (path.parent if is_missing else path)).stat()
     return PathTest(
-        *(problem, str("/" / path), user_name(user.uid), _group(user.gid)),
+        *(problem, str("/" / path), user_name(user.uid), group_name(user.gid)),
         attributes="" if is_missing else attributes_of(status),
         age_s=time.time() - status.st_ctime,
         was_restricted=status.st_ctime > status.st_mtime + 2,
@@ -87,7 +87,8 @@ def _allows(root: Path, user: User, path: Path, mode: int) -> bool:
     return not user.uid or holds_for(user, lambda: os.access(seen, mode), str(root))
 
 
-def _group(gid: int) -> str:
+def group_name(gid: int) -> str:
+    """Return a group's name, or its number if it has none."""
     with suppress(KeyError):
         return grp.getgrgid(gid).gr_name
     return str(gid)
@@ -103,6 +104,6 @@ def time_ago(age_s: float) -> str:
 
 def attributes_of(status: os.stat_result) -> str:
     """Return a file's owner, mode and time of the last change."""
-    owner = f"{user_name(status.st_uid)}:{_group(status.st_gid)}"
+    owner = f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
     age = time_ago(time.time() - status.st_ctime)
     return f"{owner}, {stat.S_IMODE(status.st_mode):04o}, changed {age}"

@@ -1,11 +1,9 @@
 """The tests of a walk on this machine."""
 
-import errno
 import math
 import os
 import posixpath
 import re
-import socket
 import threading
 import time
 from collections.abc import Mapping, Sequence
@@ -15,7 +13,7 @@ from functools import cached_property
 from ipaddress import ip_address
 from itertools import islice
 
-from engine.changes.host.servers import check_arguments, server_of
+from engine.changes.host.servers import server_of
 from engine.checks.collector import ServiceTarget
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
@@ -28,9 +26,9 @@ from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
 from engine.core.procfs.read import read_process_stat
-from engine.host.as_user import call_as, run_as
-from engine.host.processes import local_addresses, network_of, path_in_root, proc_text, process_tree
-from engine.host.sockets import socket_in_network
+from engine.host.local import HOST, Endpoint, ProcessResolver, Resolution
+from engine.host.processes import local_addresses, network_of, proc_text, process_tree
+from engine.host.units import commands, read_unit, unit_user
 from engine.host.users import User, process_user, user_with_name
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
@@ -40,24 +38,26 @@ from engine.walk.firewall import BlockingRule
 from engine.walk.model import (
     Cause,
     ChangedFile,
+    ConfigurationTest,
+    Denial,
     LogLine,
+    NameTest,
     PathProblem,
     PathTest,
     Process,
     Response,
+    StepResult,
+    UnitPath,
     WalkedService,
 )
-from engine.walk.read import changes, holders, logs, paths
+from engine.walk.read import barriers, changes, confinement, holders, logs, paths, units
 from engine.walk.read.firewall import TableCache, blocking_rule
+from engine.walk.repairs import Repair, access_repair
 
-CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S, TEST_TIMEOUT_S = 1.5, 1.5, 0.3, 1.0, 5.0
+CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S = 1.5, 1.5, 0.3, 1.0
 MAX_USERS, MAX_HOSTS = 4, 4
-MYSQL_PORT, MYSQL_TRUSTED_S = 3306, 3_600
-"""MySQL blocks a remote client after 100 connections without a login, so a success is remembered."""
 _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
-_PROPERTIES = "ExecStart,Environment,User,DynamicUser,RootDirectory,WorkingDirectory,InvocationID"
 _PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}}{{end}}"
-_COMMAND = re.compile(r"path=(/\S+) ; argv\[\]=(.*?) ; ")
 
 
 class LocalSystem:
@@ -69,9 +69,11 @@ class LocalSystem:
         request_timeout_s: float,
         reached: dict[Address, float] | None = None,
     ) -> None:
-        """Prepare the tests of ``services`` at one moment. ``reached`` outlasts that moment."""
+        """Prepare the tests of ``services`` at one moment. ``reached`` is ignored."""
         self._services, self.timeout_s = services, request_timeout_s
-        self._reached = {} if reached is None else reached
+        self._resolvers: dict[str, ProcessResolver] = {}
+        self._resolutions: dict[tuple[str, str], Resolution] = {}
+        self._tests: dict[str, ConfigurationTest | None] = {}
         self._units: dict[str, dict[str, str]] = {}
         self._accounts: dict[str, list[User]] = {}
         self._names: dict[str, tuple[str, ...] | None] = {}
@@ -94,6 +96,7 @@ class LocalSystem:
             result = probe.result()
         if result.is_complete:
             return Response(result, {}, {})
+        vars(self).pop("_denials", None)  # This request may have added one.
         new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
         time.sleep(LOG_DELAY_S)
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
@@ -117,16 +120,29 @@ class LocalSystem:
         users, pid = self._users(caller), self._pid(caller)
         if not users or not (address.path or 0 < address.port < 1 << 16):
             return None
-        if self._reached.get(address, 0) > time.monotonic() and not self.firewall(caller, address):
-            return None
         numbers: list[int | None] = []
         for host in ("",) if address.path else self.resolve(caller, address.host) or ():
-            numbers += (_connect(pid, it, address, host) for it in users)
+            endpoint = Endpoint(path=address.path, host=host, port=address.port, network_pid=pid)
+            numbers += (HOST.test_socket(endpoint, CONNECT_TIMEOUT_S, it) for it in users)
             if 0 in numbers:
-                if address.port == MYSQL_PORT and not is_local(address):
-                    self._reached[address] = time.monotonic() + MYSQL_TRUSTED_S
                 return 0
         return next(iter(numbers), None)
+
+    def obstacle(self, service: str, target: Address) -> str:
+        """Return why an address or a path could not be tested as ``service``."""
+        if not self._users(service):
+            return (
+                f"only root can act as {service}"
+                if os.geteuid()
+                else f"the user and the files of {service} are unknown"
+            )
+        if target.path:
+            return "the path cannot be examined"
+        if not 0 < target.port < 1 << 16:
+            return "the port is unknown"
+        if not self.resolve(service, target.host):
+            return f"no address is known for {target.host}"
+        return f"no socket can be created in the network of {service}"
 
     def seems_broken(self, caller: str, address: Address) -> bool:
         """Check for a firewall rule, or for a socket's file that ``caller`` cannot use."""
@@ -147,14 +163,53 @@ class LocalSystem:
             return ("127.0.0.1", "::1") if host in ("localhost", "::") else ("127.0.0.1",)
         if ":" in host or is_address(host):
             return (host,)
-        if found := read_hosts_file(self._pid(caller)).get(host):
+        resolver = self._resolver(caller)
+        if resolver.reads_hosts_file and (found := read_hosts_file(self._pid(caller)).get(host)):
             return found[:MAX_HOSTS]
         if caller in self._services and self._services[caller].is_container:
-            return None  # A container has its own resolver.
+            return None  # The address of another container would be taken for another machine's.
+        if not resolver.is_shared:
+            own = self._resolution(caller, host)
+            return own.addresses[:MAX_HOSTS] if own.is_certain else None
         if host not in self._names:
             # After one lookup has timed out, the others would too.
             self._names[host] = None if None in self._names.values() else _look_up(host)
         return self._names[host]
+
+    def test_name(self, service: str, host: str) -> NameTest:
+        """Look up a host name with the files, the user and the network of a service."""
+        if not self._users(service):
+            return NameTest(StepResult.UNKNOWN, self.obstacle(service, Address(host)))
+        resolver, is_container = self._resolver(service), self._services[service].is_container
+        if resolver.is_shared and not is_container:
+            if found := self.resolve(service, host):
+                return NameTest(StepResult.PASSED)
+            if (reason := resolver.obstacle(host)) or found is not None:
+                return NameTest(StepResult.FAILED, reason)
+            return NameTest(StepResult.UNKNOWN, f"the lookup took more than {LOOKUP_S:g} s")
+        if not (own := self._resolution(service, host)).error:
+            return NameTest(StepResult.PASSED)
+        if is_container and any(
+            it.is_container and not (it.pids or it.is_job) for it in self._services.values()
+        ):
+            return NameTest(StepResult.UNKNOWN, "the name may be that of a stopped container")
+        return NameTest(StepResult.FAILED if own.is_certain else StepResult.UNKNOWN, own.error)
+
+    def _resolver(self, service: str) -> ProcessResolver:
+        if service not in self._resolvers:
+            user = next(iter(self._users(service)), None)
+            # Without the right to act as the service, its files are not visible either.
+            self._resolvers[service] = HOST.resolver_of(
+                self._pid(service) if user else os.getpid(), user
+            )
+        return self._resolvers[service]
+
+    def _resolution(self, service: str, host: str) -> Resolution:
+        if (key := (service, host)) not in self._resolutions:
+            self._resolutions[key] = Resolution((), "its network cannot be entered", False)
+            with suppress(OSError):
+                self._resolutions[key] = self._resolver(service).resolve(host, LOOKUP_S)
+        return self._resolutions[key]
 
     def test_path(self, service: str, path: str, *, writes: bool) -> PathTest | None:
         """Test a path as ``service``. Only a missing one is tested again, because a start may create it."""
@@ -181,7 +236,18 @@ class LocalSystem:
         found += (f"/var/log/{it}" for it in changes.name_stems(names))
         found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
         found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
-        return changes.changed_files(self._pid(service), found)
+        return changes.changed_files(self._pid(service), found, self._last_run(service))
+
+    def _last_run(self, service: str) -> changes.ServiceRun:
+        users, now_s = self._users(service), time.time()
+        if self._services[service].pids:
+            return changes.ServiceRun(users, now_s - self.uptime_s(service))
+        stamps = (
+            self._unit(service).get(f"ExecMain{it}TimestampMonotonic") for it in ("Start", "Exit")
+        )
+        return changes.ServiceRun(
+            users, *(now_s - time.monotonic() + int(it or 0) / 1e6 for it in stamps)
+        )
 
     def working_directory(self, service: str) -> str:
         """Return the working directory of a service's process, or else of its unit."""
@@ -201,24 +267,69 @@ class LocalSystem:
         return self._last_lines[service]
 
     def test_configuration(self, service: str) -> Sequence[str]:
-        """Run the test of a known server, with the program, the options and the user of its unit."""
-        words, unit = self._command(service), self._unit(service)
-        server = server_of(words[0]) if words and not self._services[service].pids else None
-        # A variable may name another configuration than the default one.
-        if server is None or not server.check or any("$" in it for it in words):
-            return ()
-        directory = unit.get("WorkingDirectory") or "/"
-        # systemd shows no quotation marks, so a value with spaces, such as that of -g, is lost.
-        arguments = check_arguments(server, [it for it in words if it != "-g"], directory)
-        argv = (words[0], *arguments)
-        settings = (it.partition("=") for it in unit.get("Environment", "").split())
-        variables = {name: value for name, _, value in settings}
-        for user in self._users(service)[:1]:
-            with suppress(OSError):
-                result = run_as(user, argv, TEST_TIMEOUT_S, variables=variables)
-                text = (result.stderr + result.stdout).decode(errors="replace")
-                return text.splitlines() if result.returncode else ()
-        return ()
+        """Return the output of ``configuration_test``, if that test fails."""
+        return test.errors if (test := self.configuration_test(service)) else ()
+
+    def configuration_test(self, service: str) -> ConfigurationTest | None:
+        """Run the test of a known server in a sandbox, with the environment and rights of its unit."""
+        if not (unit := self._unit(service)) and (server := server_of(service)) and server.check:
+            return ConfigurationTest(obstacle="no systemd unit shows how the server is started")
+        if service not in self._tests:
+            self._tests[service] = units.run_configuration_test(unit)
+        return self._tests[service]
+
+    def unit_paths(self, service: str) -> Sequence[UnitPath]:
+        """Return the paths that a service's unit requires and cannot use."""
+        unit = self._unit(service)
+        return list(units.unusable_paths(unit, self.last_lines(service))) if unit else ()
+
+    def unread_logs(self, service: str) -> Sequence[str]:
+        """Return why the logs that were requested so far are incomplete."""
+        return self._logs.unread(service)
+
+    def denials(self, service: str) -> Sequence[Denial] | None:
+        """Return a service's denials, newest first, or None if the audit log cannot be read."""
+        if not self._denials or service not in self._services:
+            return self._denials and ()
+        pids = {it for main in self._services[service].pids for it in process_tree(main)}
+        names = {proc_text(it, "comm").strip() for it in pids}
+        names.update(posixpath.basename(it)[:15] for it in self._command(service)[:1])
+        # Only the name ties a process that has ended to the service.
+        ended = {it.pid for it in self._denials if it.program in names and not network_of(it.pid)}
+        if not pids:
+            ended.add(int(self._unit(service).get("ExecMainPID") or 0))
+        span_s = logs.RECENT_S if pids else time.time() - self._last_run(service).from_s + 5
+        return [it for it in self._denials if it.pid in pids | ended and it.age_s <= span_s]
+
+    @cached_property
+    def _denials(self) -> list[Denial] | None:
+        return confinement.read_denials()
+
+    def restrictions(self, service: str) -> Sequence[str]:
+        """Return the known restrictions of a service that the tests do not imitate."""
+        known = self._services.get(service)
+        return confinement.restrictions(known.pids, self._unit(service)) if known else ()
+
+    def cgroup_cause(self, service: str) -> Cause | None:
+        """Return the cgroup that freezes a service, or the memory limit that slows it down."""
+        return confinement.cgroup_cause(self._services[service])
+
+    def access_repair(self, caller: str, socket: str, server: str) -> Repair:
+        """Return how to let ``caller`` reach a socket of ``server``."""
+        users = self._users(caller)
+        # A container has other paths and accounts, and only one of several users may need the socket.
+        if self._services[caller].is_container or len({it.uid for it in users}) != 1:
+            return Repair()
+        unit = self._unit(server) if server else {}
+        found = barriers.read_barriers(self._pid(caller), users[0], socket, unit)
+        return access_repair(
+            found, unit.get("Id", ""), f"{server} {unit.get('ExecStart')} {socket}"
+        )
+
+    def start_repair(self, service: str, socket: str) -> Repair:
+        """Return how to start a service or, with ``socket``, to make it create that file again."""
+        name = self._services[service].unit
+        return units.start_repair(name, self._unit(service), socket) if name else Repair()
 
     def definition(self, service: str) -> str:
         """Return the command and the variables of a unit, or the published ports of a stopped container."""
@@ -255,9 +366,8 @@ class LocalSystem:
 
     def port_name(self, port: int) -> str:
         """Return the name of a port in ``/etc/services``."""
-        with suppress(OSError):
-            return socket.getservbyport(port, "tcp")
-        return ""
+        found = re.search(rf"(?m)^([\w-]+)[ \t]+{port}/tcp", proc.read("/etc/services"))
+        return found[1] if found else ""
 
     def firewall(self, caller: str, address: Address) -> Cause | None:
         """Return the rule that blocks each connection of ``caller`` to ``address``."""
@@ -309,8 +419,8 @@ class LocalSystem:
 
     def _command(self, service: str) -> list[str]:
         """Return the program and the arguments of a service's unit, or else of its process."""
-        if found := _COMMAND.search(self._unit(service).get("ExecStart", "")):
-            return [found[1], *found[2].split()[1:]]
+        for words, _ in commands(self._unit(service), "ExecStart"):
+            return words
         return [
             it
             for pid in self._services[service].pids[:1]
@@ -327,9 +437,7 @@ class LocalSystem:
     def _unit(self, service: str) -> dict[str, str]:
         unit = self._services[service].unit
         if unit and unit not in self._units:
-            shown = logs.tool_output("systemctl", "show", f"--property={_PROPERTIES}", "--", unit)
-            rows = (it.partition("=") for it in shown.splitlines())
-            self._units[unit] = {name: value for name, _, value in rows}
+            self._units[unit] = read_unit(unit)
         return self._units.get(unit, {})
 
     def _users(self, name: str) -> list[User]:
@@ -344,9 +452,10 @@ class LocalSystem:
             return []
         found = [process_user(it) for main in service.pids[:1] for it in process_tree(main)]
         unit = self._unit(name) if not service.pids else {}
-        if not service.pids and unit.get("DynamicUser") != "yes" and not unit.get("RootDirectory"):
-            account = (unit.get("User") or "root") if unit else service.user
-            found = [user_with_name(account)] if account else []
+        if unit and not unit.get("RootDirectory"):
+            found = [unit_user(unit)]
+        elif service.user and not (unit or service.pids):
+            found = [user_with_name(service.user)]
         users = list(dict.fromkeys(filter(None, found)))
         users = ([it for it in users if it.uid] or users)[:MAX_USERS]
         return [it for it in users if os.geteuid() in (0, it.uid)]
@@ -364,38 +473,10 @@ def _look_up(host: str) -> tuple[str, ...] | None:
 
     def ask() -> None:
         try:
-            found = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
-        except (OSError, ValueError):
-            found = []
-        answers.append(tuple(dict.fromkeys(str(it[4][0]) for it in found))[:MAX_HOSTS])
+            answers.append(HOST.look_up(host)[:MAX_HOSTS])
+        except OSError:
+            answers.append(())
 
     (thread := threading.Thread(target=ask, daemon=True)).start()
     thread.join(LOOKUP_S)
     return next(iter(answers), None)
-
-
-def _connect(pid: int, user: User, address: Address, host: str) -> int | None:
-    """Create the socket as ``user`` if possible, because a firewall rule can match its owner."""
-    root = f"/proc/{pid}/root"
-    family = socket.AF_UNIX if address.path else socket.AF_INET6 if ":" in host else socket.AF_INET
-    target: str | tuple[str, int] = (host, address.port)
-    if address.path:
-        target = path_in_root(pid, address.path)
-        target = target.removeprefix(f"{root}/") if user.uid and os.geteuid() == 0 else target
-    with suppress(OSError), socket_in_network(pid, family, socket.SOCK_STREAM) as prepared:
-        is_own_network = network_of(pid) == network_of("self")
-
-        def attempt() -> None:
-            with socket.socket(family) if is_own_network else prepared as link:
-                link.settimeout(CONNECT_TIMEOUT_S)
-                try:
-                    link.connect(target)
-                except TimeoutError:
-                    raise OSError(errno.ETIMEDOUT, "timed out") from None
-
-        try:
-            call_as(user, attempt, root)
-        except OSError as error:
-            return error.errno
-        return 0
-    return None

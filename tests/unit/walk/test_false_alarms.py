@@ -7,6 +7,7 @@ import msgspec
 import pytest
 
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
+from engine.host.local import ProgramOutput
 from engine.topology.health import Availability
 from engine.topology.proxy.model import Address
 from engine.walk.model import FailedVisits, PathProblem, PathTest, WalkedService
@@ -104,7 +105,7 @@ def test_a_descriptor_that_now_leads_to_another_file_is_not_read(tmp_path):
 
 def test_a_users_unit_does_not_speak_for_the_system_unit_of_the_same_name(monkeypatch):
     row = {"MESSAGE": "error", "__REALTIME_TIMESTAMP": "1", "_SYSTEMD_USER_UNIT": "app.service"}
-    monkeypatch.setattr(logs, "tool_output", lambda *_: msgspec.json.encode(row).decode())
+    monkeypatch.setattr(logs, "_query", lambda *_: ProgramOutput(0, msgspec.json.encode(row), b""))
     services = {
         "system": WalkedService(name="system", unit="app.service"),
         "user": WalkedService(name="user", user_unit="app.service"),

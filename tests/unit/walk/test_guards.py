@@ -16,9 +16,9 @@ from engine.server import inspection
 from engine.server.machine_walks import run_walks
 from engine.topology.health import Availability
 from engine.topology.proxy.model import Address
-from engine.walk.model import PathProblem, PathTest, Walk, WalkedService
-from engine.walk.paths import path_cause
+from engine.walk.model import Walk, WalkedService
 from engine.walk.read.system import LocalSystem
+from engine.walk.repairs import Barrier, access_repair
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 
@@ -130,7 +130,7 @@ def test_a_containers_socket_gets_no_command_that_changes_the_host(host, monkeyp
     )
     host.status = 502
     (host.directory / "run").chmod(0o700)
-    assert "chgrp" not in host.walk().cause.next_command
+    assert not host.walk().cause.is_repair
 
 
 @pytest.mark.parametrize(
@@ -157,6 +157,5 @@ def test_a_stopped_predecessor_is_not_the_cause_of_its_successors_error(host, mo
 
 @pytest.mark.parametrize("home", ["/root", str(Path("/home", "deploy"))])
 def test_no_command_opens_a_home_directory_to_the_proxy(home):
-    test = PathTest(PathProblem.NOT_ENTERED, home, "www-data", "www-data")
-    cause = path_cause("nginx", test, is_tied=True, is_socket=True)
-    assert cause.next_command == f"namei -l {home}"
+    barrier = Barrier(home, 0o40700, "www-data", "www-data", can_set_acl=True)
+    assert not access_repair([barrier], "", "").command

@@ -166,13 +166,12 @@ def test_a_log_cannot_cause_a_connection_to_an_unknown_address(machine, is_used)
             f"Error: connect ECONNREFUSED {address}",
             (address,) * is_used,
         )
-        assert not machine.walk().cause.is_confirmed
+        walk = machine.walk()
+        assert not walk.cause.is_confirmed
+        assert any(it.name == f"app → {address}" for it in walk.steps) is is_used
         server.setblocking(False)
-        if is_used:
-            server.accept()[0].close()
-        else:
-            with pytest.raises(BlockingIOError):
-                server.accept()
+        with pytest.raises(BlockingIOError):  # The test does not complete the handshake.
+            server.accept()
 
 
 @pytest.mark.parametrize("status", [504, 401])

@@ -1,0 +1,157 @@
+"""Tests what a systemd unit needs for a start: the paths that it names, and a valid configuration."""
+
+import os
+import posixpath
+import re
+import shlex
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+
+from engine.changes.host.launch import expand_words
+from engine.changes.host.servers import check_arguments, server_of
+from engine.host.as_user import SYSTEM_PATH, holds_for
+from engine.host.effects import SandboxTest
+from engine.host.local import HOST
+from engine.host.processes import regular_text
+from engine.host.units import (
+    commands,
+    environment_files,
+    execution_context,
+    listed,
+    read_unit,
+    unit_user,
+)
+from engine.host.users import User
+from engine.walk.model import ConfigurationTest, PathProblem, PathTest, UnitPath
+from engine.walk.read.barriers import socket_unit
+from engine.walk.read.paths import examine_path
+from engine.walk.repairs import Repair
+
+TEST_TIMEOUT_S, MAX_PATHS = 10.0, 32
+_FAILURES = {
+    "EnvironmentFile": r"Result=resources|Failed to load environment files",
+    "Exec": r"status=203\b",
+    "WorkingDirectory": r"status=200\b",
+    "Root": r"status=(?:210|226)\b",
+    "Standard": r"status=(?:208|209|222)\b",
+    "LoadCredential": r"status=243\b",
+    "Assert": r"AssertResult=no",
+    "Condition": r"ConditionResult=no",
+    "": r"status=226\b",
+}
+"""By the start of a setting's name, how systemd reports that it has failed (systemd.exec(5))."""
+_MOUNTED = (
+    "ReadWritePaths",
+    "ReadOnlyPaths",
+    "InaccessiblePaths",
+    "BindPaths",
+    "BindReadOnlyPaths",
+)
+_NOT_SHOWN = re.compile(
+    r"(?m)^\s*(Standard\w+|LoadCredential\w*|(?:Assert|Condition)(?:Path(?:Exists|IsDirectory)|File\w+))"
+    r"[ \t]*=[ \t]*(.*)"
+)
+"""The settings whose paths ``systemctl show`` does not print."""
+
+
+def run_configuration_test(unit: Mapping[str, str]) -> ConfigurationTest | None:
+    """Run the test of a known server in a sandbox. Return None if the unit's program has no test."""
+    words = next((it for it, _ in commands(unit, "ExecStart")), [""])
+    server = server_of(words[0])
+    if server is None or not server.check:
+        return None
+    try:
+        context = execution_context(unit)
+        # systemd shows no quotation marks, so a value with spaces, such as that of -g, is lost.
+        expanded = [it for it in expand_words(words, context.variables) if it != "-g"]
+        arguments = check_arguments(server, expanded, context.directory)
+        if server.name == "apache":  # A definition selects parts of the configuration.
+            arguments += tuple(f"-D{it}" for it in re.findall(r" -D ?(\w+)", " ".join(expanded)))
+        argv = (shutil.which(words[0], path=SYSTEM_PATH) or words[0], *arguments)
+        result = HOST.run_sandboxed(SandboxTest.CONFIGURATION, argv, context, TEST_TIMEOUT_S)
+    except OSError as error:
+        return ConfigurationTest(obstacle=error.strerror or str(error))
+    if not result.returncode:
+        return ConfigurationTest()
+    return ConfigurationTest(result.output.splitlines() or [f"exit code {result.returncode}"])
+
+
+def start_repair(name: str, unit: Mapping[str, str], socket: str) -> Repair:
+    """Return how to start a unit or, with ``socket``, to make it create that file again."""
+    if unit.get("LoadState") == "masked":
+        return Repair(advice="Its unit is masked.")
+    rivals = (it for key in ("Conflicts", "ConflictedBy") for it in listed(unit, key))
+    for rival in islice((it for it in rivals if it.endswith(".service")), MAX_PATHS):
+        if read_unit(rival).get("ActiveState") == "active":
+            return Repair(advice=f"Its start would stop {rival}.")
+    steps = [("restart" if socket else "start", name)]
+    if socket and (creator := socket_unit(unit, socket)):
+        steps = [("stop", name), ("restart", creator), ("start", name)]
+    return Repair(" && ".join(shlex.join(("systemctl", *it)) for it in steps))
+
+
+def unusable_paths(unit: Mapping[str, str], lines: Sequence[str]) -> Iterator[UnitPath]:
+    """Yield the paths that a unit requires and cannot use. ``lines`` are those of its last start."""
+    shown = [f"{it}={unit.get(it)}" for it in ("Result", "ExecStartPre", "ExecStart")]
+    # Both results are also "no" before the first start.
+    tried = (
+        it for it in ("Assert", "Condition") if unit.get(f"{it}Timestamp", "n/a") not in ("", "n/a")
+    )
+    shown += (f"{it}Result={unit.get(f'{it}Result')}" for it in tried)
+    outcome = "\n".join((*shown, f"status={unit.get('ExecMainStatus')}", *lines))
+    for setting, path, user in islice(_required_paths(unit), MAX_PATHS):
+        if path.startswith("/") and (test := _test(path, user, setting)) and test.problem:
+            failure = next(it for name, it in _FAILURES.items() if setting.startswith(name))
+            is_met = re.search(failure, outcome) is not None
+            # systemd or an earlier command may create any other path during the start.
+            if is_met or setting in ("EnvironmentFile", "ExecStart"):
+                yield UnitPath(setting, path, test, is_met)
+
+
+def _required_paths(unit: Mapping[str, str]) -> Iterator[tuple[str, str, User | None]]:
+    """Yield each setting with its path, and with the user who must enter or execute that path."""
+    yield from (
+        ("EnvironmentFile", it, None) for it, is_needed in environment_files(unit) if is_needed
+    )
+    yield from ((key, path, None) for key, path in _paths_in_files(unit))
+    if own := [it for it in ("RootDirectory", "RootImage") if unit.get(it)]:
+        yield own[0], unit[own[0]], None
+        return
+    yield from ((key, it.partition(":")[0], None) for key in _MOUNTED for it in listed(unit, key))
+    user = unit_user(unit)
+    yield "WorkingDirectory", unit.get("WorkingDirectory", ""), user
+    for key in ("ExecStartPre", "ExecStart", "ExecStartPost"):
+        is_privileged = re.search(r"flags=[^;]*(?:privileged|no-setuid)", unit.get(f"{key}Ex", ""))
+        for program in (words[0] for words, is_needed in commands(unit, key) if is_needed):
+            interpreter = re.findall(r"\A#! ?(/[\w./@+-]+)", regular_text(program) or "")
+            yield from (
+                (key, it, User(0, 0) if is_privileged else user) for it in (program, *interpreter)
+            )
+
+
+def _paths_in_files(unit: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    values: dict[str, list[str]] = {}
+    for file in (unit.get("FragmentPath", ""), *listed(unit, "DropInPaths")):
+        for key, value in _NOT_SHOWN.findall(regular_text(file) or ""):
+            is_added = value and not key.startswith("Standard")
+            values[key] = [*(values.get(key, ()) if is_added else ()), value.strip()]
+    for key, value in ((key, it) for key, own in values.items() for it in own if "%" not in it):
+        path = value.rpartition(":")[2]
+        yield key, posixpath.dirname(path) if key in ("StandardOutput", "StandardError") else path
+
+
+def _test(path: str, user: User | None, setting: str) -> PathTest | None:
+    test = examine_path(os.getpid(), [user or User(0, 0)], path, writes=False)
+    if test is None or user is None or test.problem not in (None, PathProblem.NOT_READ):
+        return test
+    problem = PathProblem.NOT_EXECUTED if setting.startswith("Exec") else PathProblem.NOT_ENTERED
+    with suppress(OSError):
+        return (
+            None
+            if holds_for(user, partial(os.access, path, os.X_OK))
+            else test._replace(problem=problem)
+        )
+    return None

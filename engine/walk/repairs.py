@@ -1,0 +1,130 @@
+"""Chooses the command that lets a caller reach a socket. No I/O.
+
+The command grants one right to one user, takes none away and outlasts a restart. If there is no
+such command, the advice names the setting that decides the access.
+"""
+
+import re
+import shlex
+import stat
+from collections.abc import Sequence
+from typing import NamedTuple
+
+_READ, _WRITE, _ENTER = 4, 2, 1
+_PLAIN = re.compile(r"[\w/][\w./@+-]*")
+"""A name that needs no escaping in an ACL, a unit file or tmpfiles.d."""
+_HOME = re.compile(r"/root|/home/[^/]+")
+_SOCKET_SETTINGS = {
+    r"php.*fpm": "`listen.acl_users`, or `listen.group` and `listen.mode`",
+    r"uwsgi": "`chown-socket` and `chmod-socket`",
+    r"gunicorn": "`--group` and `--umask`",
+    r"puma": "`umask` in its `bind` URL",
+    r"postgres": "`unix_socket_group` and `unix_socket_permissions`",
+    r"pgbouncer": "`unix_socket_group` and `unix_socket_mode`",
+    r"redis|valkey": "`unixsocketperm`",
+}
+
+
+class Barrier(NamedTuple):
+    """A socket, or a directory above it, that a caller's user may not use."""
+
+    path: str
+    mode: int
+    user: str
+    group: str
+    """The caller's primary group."""
+    is_owner: bool = False
+    is_member: bool = False
+    has_acl: bool = False
+    masked_rights: int = 0
+    """The rights that other entries of the ACL would gain from a wider mask."""
+    can_read: bool = False
+    can_set_acl: bool = False
+    is_replaceable: bool = False
+    """Whether a user besides root can put a link in its place."""
+    is_reset: bool = False
+    """Whether a restart or a reboot may close the path again."""
+    reset_by: str = ""
+    """``tmpfiles``, the setting of the server's unit or the socket unit, if one is known to do so."""
+    reset_mode: int = 0
+
+
+class Repair(NamedTuple):
+    """A command that repairs, or else a sentence on what to change. Both may be empty."""
+
+    command: str = ""
+    advice: str = ""
+
+
+def access_repair(barriers: Sequence[Barrier], unit: str, server: str) -> Repair:
+    """Return how to open all ``barriers``. ``server`` is the name and command of the socket's service."""
+    commands: list[str] = []
+    for it in barriers:
+        if _HOME.fullmatch(it.path):
+            return Repair(advice="Move the socket out of the home directory, for example to /run.")
+        grant = _grant(it)
+        lasting = _lasting_grant(it, unit) if it.is_reset else []
+        if it.is_reset and not lasting:
+            return Repair(advice=_setting_advice(it, server))
+        if not grant:
+            tool = "" if it.can_set_acl else ", which takes setfacl and a file system with ACLs"
+            return Repair(advice=f"Give {it.user} an ACL entry on {it.path}{tool}.")
+        commands += (*grant, *lasting)
+    return Repair(" && ".join(commands))
+
+
+def _letters(rights: int) -> str:
+    return "".join(it for it, bit in zip("rwx", (4, 2, 1), strict=True) if rights & bit)
+
+
+def _grant(it: Barrier) -> list[str]:
+    is_directory, path = stat.S_ISDIR(it.mode), shlex.quote(it.path)
+    needed, group_rights = _ENTER if is_directory else _WRITE, it.mode >> 3 & 7
+    if it.is_owner:
+        return [f"chmod u+{_letters(needed)} {path}"]
+    if it.can_set_acl and _PLAIN.fullmatch(it.user) and not it.masked_rights & needed:
+        # The entry replaces what the user had through a group, and a new mask could unmask others.
+        entries = f"u:{it.user}:{_letters(needed | _READ * it.can_read)}"
+        entries += f",m::{_letters(group_rights | needed)}" * it.has_acl
+        return [f"setfacl {'-P ' * it.is_replaceable}-m {entries} {path}"]
+    # chmod follows links, and the right to enter would activate a group's right to write.
+    if it.has_acl or it.is_replaceable or (is_directory and group_rights & _WRITE):
+        return []
+    chmod = f"chmod g+{_letters(needed)} {path}"
+    if it.is_member:
+        return [chmod]
+    is_group_unused = not it.mode & (stat.S_ISGID | 0o077)
+    return [f"chgrp {shlex.quote(it.group)} {path}", chmod] if is_group_unused else []
+
+
+def _lasting_grant(it: Barrier, unit: str) -> list[str]:
+    """Return the commands that repeat a directory's ACL entry whenever systemd creates it."""
+    if it.is_owner or not it.can_set_acl or not all(map(_PLAIN.fullmatch, (it.path, it.user))):
+        return []
+    name = f"zz-access-{it.user}.conf"
+    if it.reset_by == "tmpfiles":
+        mask = _letters(it.reset_mode >> 3 & 7 | _ENTER)
+        return [f"echo 'a+ {it.path} - - - - u:{it.user}:x,m::{mask}' >>/etc/tmpfiles.d/{name}"]
+    if not (it.reset_by.endswith("DirectoryMode") and _PLAIN.fullmatch(unit)):
+        return []
+    # systemd sets the mode before each command, and the mode's group bits are the ACL's mask.
+    lines = ["[Service]", f"ExecStartPost=-setfacl -m u:{it.user}:x {it.path}"]
+    if not it.reset_mode & stat.S_IXGRP:
+        lines.append(f"{it.reset_by}={it.reset_mode | stat.S_IXGRP:04o}")
+    directory = f"/etc/systemd/system/{unit}.d"
+    write = f"printf '%s\\n' {shlex.join(lines)} >>{directory}/{name}"
+    return [f"mkdir -p {directory}", write, "systemctl daemon-reload"]
+
+
+def _setting_advice(it: Barrier, server: str) -> str:
+    if it.reset_by.endswith(".socket"):
+        names = "`DirectoryMode=`" if stat.S_ISDIR(it.mode) else "`SocketGroup=` and `SocketMode=`"
+        where = f"with {names} in {it.reset_by}"
+    elif it.reset_by:
+        where = "in tmpfiles.d" if it.reset_by == "tmpfiles" else f"with `{it.reset_by}=`"
+    elif stat.S_ISDIR(it.mode):
+        where = "in the script or setting that creates it"
+    else:
+        known = (f" ({at})" for name, at in _SOCKET_SETTINGS.items() if re.search(name, server))
+        where = f"in the server's settings{next(known, '')}"
+    return f"A restart creates {it.path} again, so admit {it.user} {where}."

@@ -1,0 +1,154 @@
+"""Explains why a service is not running, from its own errors, its unit and its configuration test. No I/O."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject
+from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
+from engine.walk.mentions import CONFINEMENT, MentionTests
+from engine.walk.model import Cause, Step, StepResult, System, WalkedService, not_checked
+from engine.walk.paths import path_cause, with_repair
+from engine.walk.relevance import is_reported, lines_after, rival_of, was_survived
+from engine.walk.suspects import blamed_file, suspected, unproven_cause
+
+MAX_ERRORS = 6
+_NOT_IMITATED = "the test lacks the network, the credentials and the confinement of the service"
+
+
+class _ErrorTest(Protocol):
+    def __call__(
+        self, service: WalkedService, error: LoggedError, verb: str, *, is_first: bool
+    ) -> Cause | None: ...
+
+
+class StartTests:
+    """The tests of one walk that concern the start of a service."""
+
+    def __init__(self, system: System, steps: list[Step], test_error: _ErrorTest) -> None:
+        """Prepare tests that append their results to ``steps``."""
+        self._system, self._steps, self._test_error = system, steps, test_error
+        self._mentions = MentionTests(system, steps)
+
+    def why_not_running(self, service: WalkedService) -> Cause:
+        """Explain a service that was killed or stopped, or that has failed."""
+        name, subject = service.name, CheckedObject("service", service.name)
+        reason = "it was stopped" if service.was_stopped else service.exit
+        self._steps.append(Step(f"{name} is not running", StepResult.FAILED, reason))
+        if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
+            summary = f"{name} was killed ({reason})."
+            return Cause(True, subject, summary, service.log_command, (name,), True)
+        if not service.was_stopped:
+            return self.why_no_start(service)
+        if (unmet := self._unit_path(name)) and unmet.is_confirmed:
+            return unmet
+        return self.with_start(Cause(True, subject, f"{name} was stopped.", "", (name,)), service)
+
+    def with_start(self, cause: Cause, service: WalkedService, socket: str = "") -> Cause:
+        """Add the command that starts a service or creates its ``socket`` again, unless that would fail."""
+        name = service.name
+        if unmet := self._unit_path(name):
+            return replace(cause, summary=f"{cause.summary} {unmet.summary}")
+        if invalid := self._configuration_error(name):
+            note = f"Its configuration test fails: {quoted(invalid)}."
+            return replace(cause, summary=f"{cause.summary} {note}")
+        return with_repair(cause, self._system.start_repair(name, socket))
+
+    def why_no_start(self, service: WalkedService) -> Cause:
+        """Explain a failed start. The service's own error outranks its configuration test."""
+        name, lines = service.name, self._system.last_lines(service.name)
+        if (unmet := self._unit_path(name)) and unmet.is_confirmed:
+            return unmet
+        self._mentions.unread_logs(name)
+        errors = errors_in(lines)[:MAX_ERRORS]
+        invalid = None if service.is_running else self._configuration_error(name, errors)
+        if invalid is not None and is_reported(invalid, lines):
+            return self._explain(service, [invalid], is_test=True)
+        if invalid is not None and all(it.is_launchers for it in errors):
+            return replace(self._explain(service, [invalid], is_test=True), is_confirmed=False)
+        if invalid is not None:
+            detail = (
+                f"it fails with {quoted(invalid)}, which the start did not log; {_NOT_IMITATED}"
+            )
+            self._steps.append(Step(f"configuration test of {name}", StepResult.UNKNOWN, detail))
+        return unmet if unmet and not errors else self._explain(service, errors, is_test=False)
+
+    def _unit_path(self, name: str) -> Cause | None:
+        found = max(self._system.unit_paths(name), key=lambda it: it.is_met, default=None)
+        if found is None:
+            return None
+        step = Step(f"{name} → {found.path}", StepResult.FAILED, str(found.test.problem))
+        self._steps += () if step in self._steps else (step,)
+        cause = path_cause(name, found.test, is_tied=found.is_met)
+        what = "it" if found.path == found.test.path else found.path
+        summary = f"{cause.summary} The unit's {found.setting}= requires {what}."
+        return replace(cause, summary=summary, is_new=cause.is_new or found.is_met)
+
+    def _configuration_error(
+        self, name: str, own: Sequence[LoggedError] = ()
+    ) -> LoggedError | None:
+        """Return the error of the configuration test, or else add the test's step."""
+        test, step = self._system.configuration_test(name), f"configuration test of {name}"
+        if test is None:
+            return None
+        if test.errors:
+            return decisive_error(test.errors) or LoggedError(test.errors[-1])
+        if test.obstacle:
+            self._steps.append(not_checked(step, test.obstacle))
+        elif own and own[0].source:
+            detail = f"it passes now, although the start failed; {_NOT_IMITATED}"
+            self._steps.append(Step(step, StepResult.UNKNOWN, detail))
+        else:
+            self._steps.append(Step(step, StepResult.PASSED))
+        return None
+
+    def _test_errors(
+        self, service: WalkedService, errors: Sequence[LoggedError], *, is_test: bool
+    ) -> tuple[Cause | None, LoggedError | None]:
+        """Return what the tests find, and the error that has probably ended the start."""
+        verb = "fails its configuration test" if is_test else "logged"
+        lines = () if is_test else self._system.last_lines(service.name)
+        suspect, decisive = None, next(iter(errors), None)
+        for error in errors:
+            is_first = decisive is not None and error.key == decisive.key
+            cause = self._test_error(service, error, verb, is_first=is_first)
+            if cause and cause.is_confirmed and cause.object.kind == "path" and not cause.is_new:
+                later = lines_after(error, lines)
+                rival = rival_of(error, errors_in(later), later)
+                if rival or was_survived(error, later):
+                    cause, decisive = suspected(cause), rival or decisive_error(later) or decisive
+            if cause is not None and cause.is_confirmed:
+                return cause, decisive
+            suspect = suspect or cause
+        return suspect, decisive
+
+    def _explain(
+        self, service: WalkedService, errors: Sequence[LoggedError], *, is_test: bool
+    ) -> Cause:
+        name, command = service.name, service.log_command
+        located = [self._mentions.located(name, it) for it in errors]
+        cause, error = self._test_errors(service, located, is_test=is_test)
+        source = blamed_file(name, error, self._system) if error is not None else None
+        if cause is not None and cause.is_confirmed:
+            if source is not None and source.path != cause.object.name:
+                note = f" The error is in {source.path} ({source.attributes})."
+                cause = replace(cause, summary=cause.summary + note)
+            return cause
+        if is_test and error is not None and source is not None:
+            file = f"{source.path} ({source.attributes})"
+            summary = f"{name} cannot start, because {file} is invalid: {quoted(error)}."
+            return Cause(True, CheckedObject("path", source.path), summary, command, (name,), True)
+        if cause is not None and cause.object.kind == CONFINEMENT:
+            return cause
+        is_unread = bool(self._system.unread_logs(name))
+        log = "its log was not read" if is_unread else "no error was found in its log"
+        summary = f"{name} has exited ({service.exit}), and {log}."
+        suspect = unproven_cause(service, error, self._system)
+        if error is None and suspect is not None:
+            return replace(suspect, summary=f"{summary} {suspect.summary}")
+        return (
+            suspect
+            or cause
+            or Cause(False, CheckedObject("service", name), summary, command, (name,))
+        )
