@@ -59,9 +59,11 @@ class ScoredFault(msgspec.Struct, frozen=True):
 
     @property
     def is_failure(self) -> bool:
-        """Whether the product stated something false or acted on an untouched service."""
+        """Whether the product stated something false, printed a failing repair or acted on an untouched service."""
         score, live = self.score, self.live
-        is_false = score is not None and (bool(score.wrong_causes) or score.is_reported_fine)
+        is_false = score is not None and bool(
+            score.wrong_causes or score.is_reported_fine or score.repair_failure
+        )
         return is_false or (live is not None and bool(live.wrong_causes or live.wrong_actions))
 
 

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from lab.faults.live import monitor
 from lab.faults.planning import Fault, plan_faults, touched_units
-from lab.faults.scoring import Attempt, Baseline, Inspection
+from lab.faults.scoring import Attempt, Baseline, Inspection, RepairRun, printed_repairs
 from lab.faults.server import NotApplicable, NotInFleet, Server
 from lab.faults.usage import Connection, FileUse, Usage
 from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
@@ -34,6 +34,8 @@ SETTLE_S = 6.0
 RECHECK_TIMEOUT_S = 3.0
 """The timeout of a visit that only repeats or predicts a visit with the full timeout."""
 RECOVERY_S = 15.0
+REPAIR_S = 70.0
+"""Apache does not try a failed backend again for 60 s."""
 INSPECT_TIMEOUT_S = 180.0
 TIMED_OUT = 124
 POLL_S = 0.25
@@ -53,6 +55,8 @@ class Player:
         """The units that listen on a socket."""
         self._running: set[str] = set()
         self._failed: set[str] = set()
+        self._old_repairs: list[str] = []
+        """The repairs that are printed for the healthy fleet's known problems."""
 
     def play(self, seed: int, count: int, tried: Collection[str], *, is_live: bool) -> None:
         """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
@@ -61,7 +65,8 @@ class Player:
             FleetUnhealthy: the fleet did not start or did not recover.
         """
         self._require_healthy("after the start")
-        _emit(Baseline(_inspect()))
+        _emit(Baseline(healthy := _inspect()))
+        self._old_repairs = printed_repairs(healthy)
         self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
         plan = [it for it in plan_faults(usage, seed) if it.label not in tried]
@@ -131,7 +136,7 @@ class Player:
                 return self._inject(fault, usage, undo, VISIT_TIMEOUT_S)
 
             if not is_live:
-                return self._inspected(inject())
+                return self._repaired(self._inspected(inject()))
             started_at = self._server.started_at(fault.unit)
             return asyncio.run(monitor(self._fleet, started_at, inject, self._inspected))
 
@@ -171,6 +176,18 @@ class Player:
         failed = self._visit(RECHECK_TIMEOUT_S)
         lasts = any(it in attempt.failed_visits or failed[it] != "timeout" for it in failed)
         return replace(attempt, inspection=inspection) if lasts else attempt
+
+    def _repaired(self, attempt: Attempt) -> Attempt:
+        """Run the printed repairs, and make every kind of visit before and after a restart."""
+        printed = printed_repairs(attempt.inspection) if attempt.inspection else []
+        if not (commands := tuple(it for it in printed if it not in self._old_repairs)):
+            return attempt
+        errors = tuple(filter(None, map(self._server.run_repair, commands)))
+        run = RepairRun(commands, errors, self._failures(REPAIR_S))
+        if not run.failure and attempt.touched_units:
+            self._server.restart(*attempt.touched_units)
+            run = replace(run, failed_after_restart=self._failures(REPAIR_S))
+        return replace(attempt, repair=run)
 
     def _await_start(self, unit: str) -> None:
         deadline = time.monotonic() + SETTLE_S

@@ -60,6 +60,24 @@ class Monitoring(msgspec.Struct, frozen=True):
     """The incidents that opened before the injection, while the fleet was healthy."""
 
 
+class RepairRun(msgspec.Struct, frozen=True):
+    """The repairs that ``inspect`` printed for one fault, and what failed after they had run."""
+
+    commands: tuple[str, ...]
+    errors: tuple[str, ...] = ()
+    failed_visits: dict[str, str] = {}
+    failed_after_restart: dict[str, str] = {}
+
+    @property
+    def failure(self) -> str:
+        """Why the repair does not count, or an empty string."""
+        if self.errors:
+            return self.errors[0]
+        if self.failed_visits:
+            return "visits still fail"
+        return "visits fail after a restart" if self.failed_after_restart else ""
+
+
 class Attempt(msgspec.Struct, frozen=True, tag=True):
     """One injected fault. It has an inspection only if visits failed before and after ``inspect``."""
 
@@ -71,6 +89,7 @@ class Attempt(msgspec.Struct, frozen=True, tag=True):
     touched_units: tuple[str, ...] = ()
     """The units whose processes, sockets or files the fault changed."""
     monitoring: Monitoring | None = None
+    repair: RepairRun | None = None
 
     @property
     def counts(self) -> bool:
@@ -85,6 +104,8 @@ class Score(msgspec.Struct, frozen=True):
     wrong_causes: tuple[str, ...]
     is_reported_fine: bool
     duration_s: float
+    has_repair: bool = False
+    repair_failure: str = ""
 
 
 class _Object(msgspec.Struct, frozen=True):
@@ -108,6 +129,8 @@ class _Cause(msgspec.Struct, frozen=True):
     is_confirmed: bool = False
     object: _Object | None = None
     summary: str = ""
+    next_command: str = ""
+    is_repair: bool = False
 
     @property
     def text(self) -> str:
@@ -166,7 +189,14 @@ def score_fault(
         it.severity == "critical" for it in findings
     )
     is_fine = bool(inspection.output) and (inspection.exit_code in FINE_EXIT_CODES or is_unchanged)
-    return Score(is_named, tuple(dict.fromkeys(wrong)), is_fine, inspection.duration_s)
+    repair = (True, attempt.repair.failure) if attempt.repair else (False, "")
+    return Score(is_named, tuple(dict.fromkeys(wrong)), is_fine, inspection.duration_s, *repair)
+
+
+def printed_repairs(inspection: Inspection) -> list[str]:
+    """Return the different commands that an inspection marks as repairs."""
+    causes = (it.cause for it in msgspec.convert(inspection.output, _Output).walks)
+    return list(dict.fromkeys(it.next_command for it in causes if it and it.is_repair))
 
 
 def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
@@ -243,6 +273,10 @@ def describe(score: Score) -> str:
     parts = ["named" if score.is_object_named else "MISSED"]
     parts += ["REPORTED FINE"] if score.is_reported_fine else []
     parts += [f"WRONG CAUSE ({it})" for it in score.wrong_causes]
+    if score.has_repair:
+        parts.append(
+            f"REPAIR FAILED ({score.repair_failure})" if score.repair_failure else "repaired"
+        )
     return ", ".join([*parts, f"{score.duration_s:.1f} s"])
 
 
@@ -253,5 +287,7 @@ def totals(scores: Sequence[Score]) -> dict[str, float]:
         "object_named": sum(it.is_object_named for it in scores),
         "confirmed_cause_wrong": sum(bool(it.wrong_causes) for it in scores),
         "down_but_reported_fine": sum(it.is_reported_fine for it in scores),
+        "repair_printed": sum(it.has_repair for it in scores),
+        "repair_failed": sum(bool(it.repair_failure) for it in scores),
         "median_inspect_s": round(statistics.median([it.duration_s for it in scores] or [0]), 2),
     }

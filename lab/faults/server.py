@@ -92,6 +92,16 @@ class Server:
         self.reset_failures(units)
         _run("systemctl", "restart", *units)
 
+    def run_repair(self, command: str) -> str:
+        """Run a printed command as an operator would, and return its failure or an empty string."""
+        try:
+            subprocess.run(
+                ("sh", "-c", command), capture_output=True, timeout=COMMAND_TIMEOUT_S, check=True
+            )
+        except subprocess.SubprocessError as error:
+            return str(error)
+        return ""
+
     def services(self, *states: str) -> set[str]:
         """Return the service units that are in one of ``states``, such as ``running`` or ``failed``."""
         state = f"--state={','.join(states)}"
