@@ -30,6 +30,20 @@ def proc_text(pid: int | str, name: str) -> str:
         return ""
 
 
+def regular_text(path: str) -> str | None:
+    """Return the start of a regular file, or None. A device or a FIFO is not opened."""
+    with suppress(OSError, ValueError):
+        descriptor = os.open(path, os.O_PATH)
+        try:
+            if stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
+                with Path(f"/proc/self/fd/{descriptor}").open("rb") as file:
+                    # A file such as /proc/kmsg has the size 0, and is thus not consumed.
+                    return file.read(min(status.st_size, MAX_PROC_BYTES)).decode(errors="replace")
+        finally:
+            os.close(descriptor)
+    return None
+
+
 def status_numbers(pid: int, field: str) -> list[int]:
     """Return the numbers of one line of a process's status, such as ``Uid``."""
     line = re.search(rf"^{field}:(.*)$", proc_text(pid, "status"), re.MULTILINE)
