@@ -26,11 +26,13 @@ def machine_collectors(
     synthetic: SyntheticInputs | None = None,
     connections: Sequence[Connection] = (),
     cluster: Callable[[], MapExtension | None] | None = None,
+    tracked_files: Sequence[str] = (),
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
     ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
     ``connections`` are the calls that the settings list. ``cluster`` adds Kubernetes to the map.
+    ``tracked_files`` are the patterns in ``[changes.files]``.
     """
     if config.host:
         yield from host_collectors(config.expendable)
@@ -48,6 +50,6 @@ def machine_collectors(
         yield SiteCollector(config.site, state_dir, access_logs, mapper.sample)
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs
-    if config.datastore or config.expendable or config.traffic.access_log:
-        yield SettingsCollector(config)
+    if config.datastore or config.expendable or config.traffic.access_log or tracked_files:
+        yield SettingsCollector(config, tracked_files)
     yield from server_collectors(services)

@@ -1,7 +1,8 @@
 """The collector that reports the settings of checks which match nothing on this machine."""
 
+import glob
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult
 from engine.checks.model import CollectorStatus
@@ -15,8 +16,8 @@ class SettingsCollector(Collector):
     checks = ()
     interval_s = deep_interval_s = 60.0
 
-    def __init__(self, config: ChecksConfig) -> None:
-        self._config = config
+    def __init__(self, config: ChecksConfig, tracked_files: Sequence[str] = ()) -> None:
+        self._config, self._tracked_files = config, tracked_files
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return a status for each setting without an effect."""
@@ -41,6 +42,9 @@ class SettingsCollector(Collector):
         for log in () if context.once else self._config.traffic.access_log:
             if log.service not in known and log.service not in context.peers.node_of:
                 yield "checks.traffic.access_log", log.service, unknown
+        for pattern in self._tracked_files:
+            if not any(glob.iglob(pattern, include_hidden=True)):  # noqa: PTH207
+                yield "changes.files", pattern, "No visible file matches it"
         for path in self._config.expendable:
             if not os.path.isdir(path):  # noqa: PTH112 -- Path.is_dir raises if access is denied.
                 yield "checks.expendable", path, "No such directory is visible"

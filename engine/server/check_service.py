@@ -72,6 +72,7 @@ async def run_checks(
         ),
         connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
         cluster=cluster,
+        tracked_files=[it for each in settings.changes.files.values() for it in each],
     )
     checks_machine = has_machine_checks(settings, paths)
 

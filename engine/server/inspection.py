@@ -155,7 +155,7 @@ async def inspect_machine(
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
     collectors = (
         *report.collectors,
-        *_discovery_statuses(results),
+        *_discovery_statuses(results, report.at_ms),
         *_left_out(config, report),
         *unfinished,
     )
@@ -288,8 +288,10 @@ def _left_out(config: ChecksConfig, report: CheckReport) -> Iterator[CollectorSt
         yield status(name="sites", checks=(SITE_DOWN.id,), empty_reason=reason)
 
 
-def _discovery_statuses(results: Sequence[DiscoveryResult]) -> Iterator[CollectorStatus]:
-    """Yield a status for each orchestrator that exists but that this user may not query."""
+def _discovery_statuses(
+    results: Sequence[DiscoveryResult], now_ms: int
+) -> Iterator[CollectorStatus]:
+    """Yield a status for each orchestrator that exists but that did not answer."""
     for it in results:
         if not it.answered and "denied" in it.said.lower():
             yield CollectorStatus(
@@ -297,4 +299,14 @@ def _discovery_statuses(results: Sequence[DiscoveryResult]) -> Iterator[Collecto
                 checks=(SERVICE_DOWN.id,),
                 error=it.said,
                 permission="root",
+            )
+        elif not it.answered and not any(
+            why in it.said for why in ("not installed", "not running")
+        ):
+            reason = redact_example(it.said)
+            yield CollectorStatus(
+                name=f"services of {it.tool}",
+                checks=(SERVICE_DOWN.id,),
+                ran_ms=now_ms,
+                empty_reason=reason,
             )

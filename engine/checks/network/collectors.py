@@ -44,7 +44,7 @@ class NetworkCollector(Collector):
         """Probe each address once, and return the state of those that have ever been reached."""
         if not context.peers.hosts:
             self.interval_s = self.deep_interval_s = ALONE_INTERVAL_S
-            return CollectorResult()
+            return CollectorResult(empty_reason="no other node")
         reached = self._reached = self._reached or dict.fromkeys(self._file.load())
         now_ms = context.now_ms
         targets = probe_targets(self._memory() or MapMemory(), context.peers, reached, now_ms)

@@ -135,5 +135,13 @@ def test_settings_that_match_nothing_are_reported():
     config = ChecksConfig(
         datastore={"bd": DatastoreConfig(enabled=False)}, expendable=("/srv/absent/cache",)
     )
-    found = SettingsCollector(config).collect(CheckContext(now_ms=0)).unavailable
-    assert [it.name.split()[1] for it in found] == ["checks.datastore", "checks.expendable"]
+    found = (
+        SettingsCollector(config, [__file__, "/absent/*"])
+        .collect(CheckContext(now_ms=0))
+        .unavailable
+    )
+    assert [it.name.split()[1] for it in found] == [
+        "checks.datastore",
+        "changes.files",
+        "checks.expendable",
+    ]

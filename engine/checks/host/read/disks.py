@@ -90,6 +90,7 @@ class DiskCollector(Collector):
                     for path, error in self._broken.items()
                 ),
             ),
+            empty_reason="" if filesystems else "none found",
             usage=None if self._network else _fullest(filesystems),
         )
 

@@ -63,6 +63,7 @@ class DnsCollector(Collector):
         )
         return CollectorResult(
             self._lasting.apply(found, context.now_ms, once=context.once),
+            empty_reason="" if lookups else "no host name in the services' variables",
             unavailable=tuple(
                 CollectorStatus(
                     name=f"DNS of {it}",

@@ -114,6 +114,7 @@ class CertificateCollector(Collector):
         return CollectorResult(
             certificates.certificate_findings(served, context.now_ms),
             unavailable=tuple(self._unavailable(served)),
+            empty_reason="" if served else "none was read",
         )
 
     def _list_endpoints(self) -> None:
