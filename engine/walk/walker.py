@@ -16,6 +16,7 @@ from engine.walk.logged_failures import logged_failure
 from engine.walk.model import (
     Cause,
     FailedVisits,
+    FirewallTest,
     Response,
     Step,
     StepResult,
@@ -71,10 +72,10 @@ def walk_site(
             Availability.DOWN, f"responds ({what}), but a test behind it has failed", cause
         )
     is_public = site.address is not None and site.address.port in WEB_PORTS
-    if is_public and (rule := system.inbound_firewall(site)):
-        inquiry.steps.insert(0, Step("visitors → firewall", StepResult.FAILED, rule.object.name))
-        state = Availability.DOWN if rule.is_confirmed else Availability.UNKNOWN
-        return ended(state, "responds on this server, but is closed to visitors", rule)
+    firewall = system.visitor_firewall(site) if is_public else FirewallTest()
+    inquiry.steps[:0] = [firewall.step] if firewall.step else []
+    if firewall.cause and firewall.cause.is_confirmed:
+        return ended(Availability.DOWN, firewall.summary, firewall.cause)
     if found := logged_failure(site, services, system, inquiry, visits):
         state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
