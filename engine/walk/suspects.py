@@ -45,7 +45,10 @@ def unproven_cause(
     name, changed = service.name, nearby_changes(service, error, system, directory)
     for file in changed:
         test = None if file.is_missing else system.test_path(name, file.path, writes=False)
-        if test is not None and test.problem in _UNREADABLE and test.age_s < NEW_S:
+        if test is None or test.problem not in _UNREADABLE or test.age_s >= NEW_S:
+            continue
+        # A server may have read a key that was always private before it gave up root.
+        if test.was_restricted or not service.is_running or test.age_s < system.uptime_s(name):
             return path_cause(name, test, is_tied=False)
     summary = f"{name} reports {quoted(error)}." if error is not None else ""
     subject = CheckedObject("service", name)

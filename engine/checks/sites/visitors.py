@@ -5,7 +5,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from engine.checks.model import CheckFinding
 from engine.checks.sites.browsing import not_checked
 from engine.checks.sites.findings import Page
-from engine.checks.sites.history import HOUR_MS, RELEARN_MS, ProbeHistory, ProbeResult
+from engine.checks.sites.history import (
+    HOUR_MS,
+    RELEARN_COLLAPSED_MS,
+    RELEARN_MS,
+    ProbeHistory,
+    ProbeResult,
+)
 from engine.checks.sites.page_shapes import PageChange
 from engine.checks.sites.request_rules import RESTRICTED
 from engine.checks.sites.targets import PageTarget
@@ -48,12 +54,7 @@ def weighed(
     visits = next((it for it in common if it.path == target.path), None)
     is_refused = visits is not None and visits.is_refused
     if target.is_mount and not result.is_failure and not _is_mount_point(target):
-        # One page may be deleted. If the front page has been replaced too, the application is gone.
-        is_replaced = front.result is not None and front.result.change is PageChange.REPLACED
-        if result.is_missing and (history.is_down or (is_refused and is_replaced)):
-            detail = f"{result.detail}, and the front page has been replaced"
-            return result._replace(detail=detail, change=PageChange.REPLACED)
-        return result._replace(is_missing=False, is_unusable=False)
+        return _without_refusal(result, history, front, is_refused=is_refused)
     if not result.is_denied or is_refused:
         return result
     if target.route is not None and target.route.is_restricted:
@@ -66,6 +67,22 @@ def weighed(
     return result
 
 
+def _without_refusal(
+    result: ProbeResult, history: ProbeHistory, front: ProbeHistory, *, is_refused: bool
+) -> ProbeResult:
+    """Excuse a page that may have been deleted, unless the front page has been replaced too."""
+    is_replaced = front.result is not None and front.result.change is PageChange.REPLACED
+    # The new front page soon becomes the usual one, which does not end the outage.
+    was_lost = history.is_down and history.result and history.result.change is PageChange.REPLACED
+    is_recent = history.probed_ms - history.since_ms < RELEARN_COLLAPSED_MS
+    if result.is_missing and ((is_refused and is_replaced) or (was_lost and is_recent)):
+        detail = f"{result.detail}, and the front page has been replaced"
+        return result._replace(detail=detail, change=PageChange.REPLACED)
+    if result.is_missing and history.is_down:
+        return not_checked("the page is gone")
+    return result._replace(is_missing=False, is_unusable=False)
+
+
 def _is_mount_point(target: PageTarget) -> bool:
     return target.route is not None and target.path.rstrip("/") == target.route.path.rstrip("/")
 
@@ -76,7 +93,7 @@ def counted_pages(pages: Sequence[Page], *, once: bool) -> list[Page]:
     for target, past in pages:
         has_changed = past.result is not None and past.result.change
         # The access log reports the errors of a single page, and weighs them by their clients.
-        is_left_to_log = target.is_additional and not has_changed and _is_failing(past)
+        is_left_to_log = target.is_additional and not (has_changed or once) and _is_failing(past)
         if not is_left_to_log and (
             past.was_complete or not target.is_mount or (once and past.is_down)
         ):
