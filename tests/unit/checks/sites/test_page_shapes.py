@@ -17,7 +17,7 @@ def page(title="Tennis club", parts=26, items=12, prefix="box", sheet="club"):
     return f"<html><head>{head}</head><body>{layout}{item * items}</body></html>".encode()
 
 
-NOTICE = b"<html><head><title>Oje</title></head><body><h1>Bitte warten</h1></body></html>"
+NOTICE = b"<html><head><title>Hoppla</title></head><body><h1>Bitte warten</h1></body></html>"
 REDESIGN = page("Play tennis", parts=5, items=0, prefix="tile", sheet="new")
 INSTALLER = page("First steps", prefix="field")
 

@@ -84,4 +84,4 @@ def test_the_settings_can_give_a_wildcard_site_a_name():
 def test_a_limit_of_the_probe_is_no_failure(fault):
     result = visit_page(page_targets(SITE, ())[0], lambda _: PageReply(fault=fault))
     assert result.why_unchecked
-    assert not (result.is_failure or result.is_missing)
+    assert (result.is_failure, result.is_missing) == (False, False)
