@@ -97,7 +97,10 @@ def walk_site(
         return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
     if dead:
         return ended(Availability.UNKNOWN, without_backend, suspected(dead))
-    return ended(*_verdict(result, what), cause)
+    state, summary = _verdict(result, what)
+    if firewall.cause or (firewall.summary and state is Availability.UP):
+        state, summary = Availability.UNKNOWN, firewall.summary
+    return ended(state, summary, firewall.cause or cause)
 
 
 def _verdict(result: ProbeResult, what: str) -> tuple[Availability, str]:
