@@ -7,7 +7,9 @@ from engine.checks.coverage import coverage_of
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.wording import counted
+from engine.topology.health import Availability, SiteHealth
 
+_MAX_SITES_NAMED = 3
 _INDENT = " " * 10
 
 
@@ -41,9 +43,12 @@ def report_lines(report: CheckReport, *, verbose: bool) -> Iterator[str]:
     for it in _unsupported(report):
         yield f"Not supported here: {it.name}: {it.error.rstrip('.')}."
     coverage = coverage_of(report)
+    unknown = [f"{it.name} ({it.detail})" for it in _unknown_sites(report)]
+    more = len(unknown) - _MAX_SITES_NAMED
     for title, names in (
         ("Checked", coverage.complete),
         ("Checked in part", coverage.partial),
+        ("Neither up nor down", unknown[:_MAX_SITES_NAMED] + [f"and {more} more"] * (more > 0)),
         ("Not checked", [f"{name} ({reason})" for name, reason in coverage.empty.items()]),
     ):
         yield from [f"{title}: {', '.join(names)}."] * bool(names)
@@ -90,12 +95,17 @@ def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, objec
         ],
         "checked": coverage.complete,
         "partly_checked": coverage.partial,
+        "unknown_sites": [{"name": it.name, "reason": it.detail} for it in _unknown_sites(report)],
         "not_checked": [{"name": name, "reason": it} for name, it in coverage.empty.items()],
     }
 
 
 def _unavailable(report: CheckReport) -> list[CollectorStatus]:
     return [it for it in report.collectors if it.error and not it.is_unsupported]
+
+
+def _unknown_sites(report: CheckReport) -> list[SiteHealth]:
+    return [it for it in report.sites if it.state is Availability.UNKNOWN]
 
 
 def _unsupported(report: CheckReport) -> list[CollectorStatus]:

@@ -3,12 +3,13 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from engine.checks.model import CollectorStatus
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.topology.model import Omission, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.readings import Network, ServiceReading
 
 MAX_GAPS = 8
+_SITE_CHECK = "site.down"
+"""The checks of sites depend on the map, so this module cannot import their catalogue."""
 _WEB_PORTS = (80, 443)
 _REMEDY = "Add a [[checks.flow]] that names this service."
 
@@ -65,7 +66,7 @@ def site_gaps(omissions: Sequence[Omission]) -> Iterator[CollectorStatus]:
         others = f" and {len(names) - 1} more" if names[1:] else ""
         yield CollectorStatus(
             name=f"sites ({min(names)}{others})",
-            checks=(SITE_DOWN.id,),
+            checks=(_SITE_CHECK,),
             error=reason,
             is_omission=True,
         )

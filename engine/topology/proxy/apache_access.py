@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from engine.topology.patterns import glob_pattern
 from engine.topology.proxy.directives import Directive
 from engine.topology.proxy.guards import Guard, guarded
-from engine.topology.proxy.model import MAX_LOCATIONS, Location
+from engine.topology.proxy.model import MAX_LOCATIONS, Location, scoped_pattern
 
 _CLIENT = re.compile(r"(?i:remote_addr|remote_host|x-forwarded-for|x-real-ip)|-R\b")
 _BY_ADDRESS = ("ip", "local", "host", "forward-dns", "env", "expr")
@@ -23,6 +23,8 @@ class ApacheAccess:
     ) -> None:
         """Add the rules of ``block`` to ``outer``. ``path_of`` converts a regular expression to a path."""
         self.directories: list[Guard] = [*outer.directories] if outer else []
+        self.files: list[tuple[str, Guard]] = [*outer.files] if outer else []
+        """The rules for file names, each with the directory in which it applies."""
         self.proxies: list[Guard] = [*outer.proxies] if outer else []
         self.paths: list[Guard] = [*outer.paths] if outer else []
         for it in (it for it in block.children if it.arguments):
@@ -58,7 +60,7 @@ class ApacheAccess:
             if it.name == "<files" and re.fullmatch(r"[\w.-]+", file := "".join(it.arguments)):
                 self.directories += _guards(it, posixpath.join(name, file))
             elif it.name.startswith("<files") and it.arguments:
-                self.paths[:0] = _file_guards(it)
+                self.files += ((name.rstrip("/") + "/", guard) for guard in _file_guards(it))
 
     def at_target(self, location: Location, target: str) -> Location:
         """Return ``location`` under the ``Proxy`` sections for its ``target``."""
@@ -72,6 +74,12 @@ class ApacheAccess:
         found, inner = list(locations), list[Guard]()
         for at, location in enumerate(locations):
             own = location.directory.rstrip("/") + "/"
+            for directory, it in self.files if location.directory else ():
+                if location.path.startswith("/") and (
+                    own.startswith(directory) or directory.startswith(own)
+                ):
+                    scope = posixpath.join(location.path, directory[len(own) :])
+                    inner.append(it._replace(path=scoped_pattern(it.path, scope)))
             for it in self.directories if location.directory else ():
                 if own.startswith(it.path) or ("*" in it.path and fnmatchcase(own, it.path + "*")):
                     found[at] = it.applied_to(found[at])

@@ -14,6 +14,7 @@ from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document
 from engine.topology.proxy.guards import Guard
 from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
+from engine.topology.proxy.matching import matches_name
 from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
@@ -30,7 +31,6 @@ from engine.topology.proxy.model import (
     tls_paths,
     with_names,
 )
-from engine.topology.routing import matches_name
 
 _HANDLERS = {
     "redir": RouteKind.REDIRECT, "handle": None, "handle_path": None, "route": None,

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.topology.proxy.matching import rules_for
 from engine.topology.proxy.model import MAX_LOCATIONS, UNREAD_PATHS, Location, RouteKind
-from engine.topology.routing import route_for
 
 _LITERAL = re.compile(r"(?:if \S+ |rule \d+: )*(?:= |~ \^|~ .* in )?(/.*)")
 
@@ -53,7 +53,7 @@ def _covers(outer: str, inner: str) -> bool:
 def _part_of(locations: Sequence[Location], guard: Guard) -> Location:
     """Return a location for the paths of ``guard``, which is served like the one around it."""
     path, is_pattern = _literal(guard.path), guard.path.startswith("~")
-    outer = route_for([it for it in locations if it.path.startswith("/")], path)
+    outer = next(iter(rules_for([it for it in locations if it.path.startswith("/")], path)), None)
     if outer is None or (is_pattern and guard.is_restricted):
         return Location(guard.path, RouteKind.RESPONSE)
     rest = "" if is_pattern else path.removeprefix(outer.path)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.topology.proxy.guards import Guard, guarded
+from engine.topology.proxy.matching import matches_name
 from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     UNREAD_PATHS,
@@ -13,7 +14,6 @@ from engine.topology.proxy.model import (
     VirtualHost,
     with_names,
 )
-from engine.topology.routing import matches_name
 
 
 class HostRule(NamedTuple):

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from engine.topology.patterns import search_pattern
 from engine.topology.proxy.directives import Directive
+from engine.topology.proxy.matching import rules_for
 from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     UNREAD_PATHS,
@@ -23,7 +24,6 @@ from engine.topology.proxy.model import (
     target_path,
 )
 from engine.topology.proxy.nginx_access import NginxAccess
-from engine.topology.routing import route_for
 
 Groups = Mapping[str, tuple[Address, ...]]
 MAX_VALUE_CHARS, MAX_VARIABLES_PER_VALUE = 1_024, 8
@@ -277,8 +277,7 @@ def _fallback(location: Location, scope: _Scope, known: Mapping[str, Location]) 
     scripts = [
         it for it in known.values() if it.path.startswith("~") and it.kind is RouteKind.UPSTREAM
     ]
-    script = route_for(scripts, target) if target.startswith("/") else None
-    patterns = [script.path] if script else []
+    patterns = [it.path for it in rules_for(scripts, target) if target.startswith("/")]
     # The target may end with a variable, which completes the path that a pattern expects.
     suffix = posixpath.splitext(target)[1][1:]
     patterns += (

@@ -91,10 +91,11 @@ def test_no_limit_opens_a_restricted_path(tmp_path, count):
 def test_apache_restricts_the_paths_of_a_directory(tmp_path):
     text = """Listen 80\n<Directory />\nRequire all denied\n</Directory>\nDocumentRoot /www
         AddHandler proxy:fcgi://b:9000 .php\n<Directory /www/tools>\nRequire local\n</Directory>
-        <Files job.php>\nRequire ip 10.0.0.0/8\n</Files>"""
+        <Files job.php>\nRequire ip 10.0.0.0/8\n</Files>
+        <Directory /www/up>\n<Files *>\nRequire local\n</Files>\n</Directory>"""
     routes = site_of(tmp_path, text, "apache2").routes
-    paths = ("/", "/a.php", "/tools/a.php", "/b/job.php")
-    assert [route_for(routes, it).is_restricted for it in paths] == [False, False, True, True]
+    paths = ("/", "/a.php", "/tools/a.php", "/b/job.php", "/up/a")
+    assert [route_for(routes, it).is_restricted for it in paths] == [False, False, True, True, True]
 
 
 @pytest.mark.parametrize(
