@@ -119,8 +119,12 @@ def _dead_backend(pages: Sequence[PageTarget], inquiry: Inquiry) -> Cause | None
     """Explain the first route of which no upstream accepts a connection."""
     for page in pages:
         proxy, upstreams = page.site.proxy, page.upstreams[:MAX_ADDRESSES]
-        if upstreams and all(inquiry.connect(proxy, it) for it in upstreams):
+        errors = [inquiry.connect(proxy, it) for it in upstreams]
+        if errors and all(errors):
             return inquiry.why_unreachable(proxy, upstreams[0])
+        # The name of a stopped container cannot be tested.
+        if page.is_connection and 0 not in errors and page.callees:
+            return inquiry.ask(page.callees[0])
     return None
 
 
@@ -224,8 +228,9 @@ def _follow(
     upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()
     failing = [it for it in upstreams if inquiry.connect(site.proxy, it)]
     directory = route.directory if route is not None else ""
+    is_unserved = result.is_missing or result.why_unchecked
     # A proxy that has looked for a file did not need the upstream.
-    if failing and not (result.is_complete or (directory and result.is_missing)):
+    if failing and not (result.is_complete or (directory and is_unserved)):
         is_unreachable = len(failing) == len(upstreams)
         if is_unreachable or result.status in _GATEWAY_ERRORS:
             cause = inquiry.why_unreachable(site.proxy, failing[0])
