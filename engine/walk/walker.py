@@ -50,8 +50,7 @@ def walk_site(
     backends to which the probes could not connect, and ``is_down`` is their verdict on the site.
     """
     response = system.request(page) if served is None else Response(served, {}, {})
-    if is_down and (response.result.is_unusable and response.result.status >= 500):
-        response = response._replace(result=response.result._replace(is_failure=True))
+    response = _as_failure(response) if is_down else response
     result, site, page = response.result, page.site, page.after(response.result.hops)
     symptom = _symptom(response, visits)
     inquiry = Inquiry(services, system, symptom)
@@ -101,6 +100,15 @@ def walk_site(
     if firewall.cause or (firewall.summary and state is Availability.UP):
         state, summary = Availability.UNKNOWN, firewall.summary
     return ended(state, summary, firewall.cause or cause)
+
+
+def _as_failure(response: Response) -> Response:
+    """Count an application's error behind the proxy's own page as a failure."""
+    result = response.result
+    is_hidden_error = result.is_unusable and result.status >= 500
+    return response._replace(
+        result=result._replace(is_failure=result.is_failure or is_hidden_error)
+    )
 
 
 def _verdict(result: ProbeResult, what: str) -> tuple[Availability, str]:
