@@ -210,13 +210,14 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
 
 def shadowed_sites(candidates: Sequence[Site], kept: Sequence[Site]) -> Iterator[Omission]:
     """Yield each site that was dropped for its name, although no other proxy leads to its own."""
-    inner, proxies = (
-        {name for it in candidates for name in it.callees},
-        {it.name: it.proxy for it in kept},
-    )
+    inner = {name for it in candidates for name in it.callees}
+    by_name = {it.name: it for it in kept}
     for it in candidates:
-        if it.proxy not in inner and proxies.get(it.name, it.proxy) != it.proxy:
-            reason = f"{proxies[it.name]} has a site with the same name."
+        front = by_name.get(it.name, it)
+        # A cache between the two, such as Varnish, hides their link.
+        may_be_behind = not _has_web_port(it) and any(at.upstreams for at in front.routes)
+        if front.proxy != it.proxy and not (it.proxy in inner or may_be_behind):
+            reason = f"{front.proxy} has a site with the same name."
             yield Omission(f"{it.name} in {it.proxy}", reason, hides_sites=True)
 
 

@@ -24,7 +24,7 @@ from engine.topology.builder import MAX_SITES
 from engine.topology.proxy.model import ProxyConfig
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.readings import Network
-from tests.unit.topology.test_builder import build, reading
+from tests.unit.topology.test_builder import build, local, reading, site
 from tests.unit.topology.test_proxy_config import MAIN, read
 from tests.unit.topology.test_real_proxies import wait_until
 from tests.unit.topology.test_real_routes import observed, running, values
@@ -94,6 +94,15 @@ def test_every_kind_of_name_makes_a_site(tmp_path):
 def test_a_site_that_may_be_missing_is_a_gap(tmp_path, servers):
     [gap] = site_gaps(nginx_map(tmp_path, *servers).omissions)
     assert gap.checks == ("site.down",)
+
+
+@pytest.mark.parametrize(("port", "is_gap"), [(443, True), (8080, False)])
+def test_a_repeated_name_is_no_gap_behind_a_cache(port, is_gap):
+    front = reading("nginx", 80, proxy=ProxyConfig(hosts=(site("a.test", local(6081)),)))
+    other = reading(
+        "apache", port, proxy=ProxyConfig(hosts=(site("a.test", local(9000), port=port),))
+    )
+    assert bool(build(front, reading("cache", 6081), other).system_map.omissions) == is_gap
 
 
 def test_a_web_server_without_a_parser_is_a_gap():
