@@ -25,14 +25,17 @@ RELAYED = re.compile(r"in stderr|AH01071")
 """A line in a proxy's log that a FastCGI application wrote to its standard error."""
 _ERROR_KEYS = ("err", "error", "exception")
 _TEXT_KEYS = ("stack", "exc_info", "stack_trace", *_ERROR_KEYS, "message", "msg", "event", "log")
-_LAUNCHER = re.compile(r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed")
+_LAUNCHER = re.compile(
+    r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed"
+    r"|error\(?s\)? found in configuration"
+)
 _RELATIVE_PATH = re.compile(
     r"""["'`]((?:\./)?(?:[\w.@+-]+/)*[\w@+-]+(?:/[\w@+-]+|\.\w{1,8}))["'`]"""
 )
 _ERROR = re.compile(
     r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfailed|failure|denied|refused|cannot|can't"
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
-    r"|not known|in use"
+    r"|not known|in use|\[ALERT\].{0,30}(?:config :|parsing )"
 )
 _EXCEPTION = re.compile(r"(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
 _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")

@@ -189,6 +189,8 @@ class Inquiry:
             elif self._symptom.is_failing and _is_own_file(cause, service):
                 doubtful.append(replace(cause, is_confirmed=False))
             else:
+                if any(it.result is StepResult.PASSED for it in self.steps[mark + 1 : mark + 2]):
+                    del self.steps[mark]  # The error is over, and has only led to the callee.
                 yield cause
 
     def _failure_lines(self, name: str) -> list[str]:

@@ -29,7 +29,7 @@ _NOT_SEARCHED = frozenset(
     {".git", "__pycache__", "cache", "log", "logs", "tmp", "temp", "sessions"}
 )
 _WRITTEN = re.compile(
-    r"(?:\.(?:pid|lock|db|sqlite3?|rdb|aof|tmp|sw[op]|out|err)|[._]log)(?:[.-]\w+|[.-][\d_-]+(?:\.\w+)?)?$"
+    r"(?:\.(?:pid|lock|db|sqlite3?|rdb|aof|tmp|sw[op]|out|err)|[._]log|/log$)(?:[.-]\w+|[.-][\d_-]+(?:\.\w+)?)?$"
     r"|/var/log/|^/proc/\d+/root/run/"
 )
 MAX_WORKERS = 4
