@@ -118,7 +118,7 @@ def _enter_view() -> list[str]:
     _mount(".", Path("/"), _MOVE)
     os.chroot(".")
     os.closerange(3, 2 * MAX_MOUNTS)
-    return omitted
+    return [*omitted, "/dev/shm/"]  # noqa: S108 - Only reported.
 
 
 def _start_network() -> None:

@@ -3,7 +3,16 @@
 import pytest
 
 from lab.faults.planning import Fault
-from lab.faults.scoring import Attempt, Inspection, false_alarms, names_target, score_fault
+from lab.faults.scoring import (
+    Attempt,
+    Inspection,
+    RepairRun,
+    false_alarms,
+    names_target,
+    printed_repairs,
+    score_fault,
+    totals,
+)
 
 FILE = Fault("remove", "path", "/etc/shop/app.conf", "shop.service")
 PORT = Fault("block", "address", "127.0.0.1:5432", "postgresql@15-main.service")
@@ -94,3 +103,13 @@ def test_a_new_finding_about_a_known_problem_does_not_report_the_outage() -> Non
 def test_a_healthy_site_that_is_reported_as_down_is_a_false_alarm() -> None:
     walk = {"target": "shop.test", "state": "down", "summary": "shop.test is down"}
     assert false_alarms(Inspection(2, 1.0, {"walks": [walk]}), []) == ["shop.test is down"]
+
+
+def test_only_marked_commands_are_repairs_and_one_that_a_restart_undoes_fails():
+    causes = [{"next_command": "ls"}, *[{"next_command": "fix", "is_repair": True}] * 2]
+    printed = Inspection(2, 1, {"walks": [{"cause": it} for it in causes]})
+    assert printed_repairs(printed) == ["fix"]
+    fault = Fault("forbid", "address", "/run/a.sock", "a.service")
+    runs = (None, RepairRun(("fix",)), RepairRun(("fix",), failed_after_restart={"home": "502"}))
+    found = totals([score_fault(Attempt(fault, repair=it), printed, printed) for it in runs])
+    assert (found["repair_printed"], found["repair_failed"]) == (2, 1)
