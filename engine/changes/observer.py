@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 
 import msgspec
 
@@ -23,6 +23,16 @@ class ContentFormat(StrEnum):
     """Lines of the form ``NAME=value``. A diff masks the values that may be secret."""
     SECRET = "secret"  # noqa: S105 - The name of a format.
     """Content such as a private key or a binary file. A diff says only that it changed."""
+
+
+class WriteAccess(IntEnum):
+    """Whether a service can write one of its files."""
+
+    NONE = 0
+    SETTINGS = 1
+    """It can, but people usually edit such a file, as with code or variables."""
+    DATA = 2
+    """It can, and any change may be its own."""
 
 
 class ChangeOwner(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -87,6 +97,9 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The ids of the risks of replacing this state by any other (``engine.changes.undo_risks``)."""
     use: PathUse | None = None
     """For a part that is the owner and mode of a path, its inode and the services that use it."""
+    write_access: WriteAccess = WriteAccess.NONE
+    restricting_includes: tuple[str, ...] = ()
+    """The patterns by which this file includes others that have access rules."""
 
     @property
     def key(self) -> tuple[str, ChangeKind, str]:

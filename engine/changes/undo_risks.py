@@ -3,9 +3,13 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.changes.observer import Part
+from engine.changes.access_rules import lifts_restriction
+from engine.changes.observer import ContentFormat, Part, WriteAccess
 from engine.changes.restored_secrets import removes_credential
+from engine.changes.statements import statements_of
+from engine.core.types import ChangeKind
 
+ACCESS_RULE = "access-rule"
 BUILD_OUTPUT = "build-output"
 DATA_STORE_VERSION = "data-store-version"
 FILE_PERMISSIONS = "file-permissions"
@@ -14,10 +18,17 @@ LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
 PATH_PERMISSIONS = "path-permissions"
 """Marks an undo that restores only the owner and mode of one path."""
+REFUSED_REQUESTS = "refused-requests"
+"""The agents add this risk by the effect of a change. All others follow from its parts."""
+SERVICE_DATA = "service-data"
 SUBMODULES = "submodules"
 UNCOMPARED_RELEASE = "uncompared-release"
 UNTESTED_CONFIGURATION = "untested-configuration"
 WEAKER_PROTECTION = "weaker-protection"
+
+MIN_NEW_RECORDS = 3
+"""A writable settings file that gains this many entries at once may be where the service stores them."""
+_KINDS_WITH_RULES = (ChangeKind.CONFIG, ChangeKind.ENVIRONMENT, ChangeKind.UNIT)
 
 
 class _Wording(NamedTuple):
@@ -26,6 +37,10 @@ class _Wording(NamedTuple):
 
 
 _WORDING = {
+    ACCESS_RULE: _Wording(
+        "the undo may remove an access restriction or a maintenance page",
+        "If the change was intended, the clients that it locked out get access again.",
+    ),
     BUILD_OUTPUT: _Wording(
         "the checkout has build output that the undo does not rebuild",
         "Run the build again afterwards, or the service may keep running the newer code.",
@@ -49,6 +64,14 @@ _WORDING = {
     PATH_PERMISSIONS: _Wording(
         "the fix changes the owner or mode of a path",
         "If the change was intended, users that it locked out get access again.",
+    ),
+    REFUSED_REQUESTS: _Wording(
+        "the requests are rejected or get a fixed answer, which may be intended",
+        "If the change added an access restriction or a maintenance page, the undo removes it.",
+    ),
+    SERVICE_DATA: _Wording(
+        "the undo reverts a file that the service itself may have written",
+        "The service loses any data that it stored there, but a copy is kept in actuator/replaced/.",
     ),
     SUBMODULES: _Wording(
         "the undo changes a git submodule",
@@ -88,6 +111,10 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
             found.add(FILE_PERMISSIONS)
     if removes_credential(current, saved):
         found.add(WEAKER_PROTECTION)
+    if _lifts_restriction(current, saved):
+        found.add(ACCESS_RULE)
+    if current is not None and _may_lose_data(current, saved):
+        found.add(SERVICE_DATA)
     return tuple(sorted(found))
 
 
@@ -106,6 +133,28 @@ def risk_warning(risk: str) -> str:
     reason = risk_reason(risk)
     consequence = _WORDING[risk].consequence if risk in _WORDING else ""
     return f"{reason[0].upper()}{reason[1:]}. {consequence}".rstrip()
+
+
+def _lifts_restriction(current: Part | None, saved: Part | None) -> bool:
+    parts = filter(None, (current, saved))
+    if any(it.kind not in _KINDS_WITH_RULES or it.format is ContentFormat.SECRET for it in parts):
+        return False
+    now, then = (it.content if it else b"" for it in (current, saved))
+    return lifts_restriction(now, then, current.restricting_includes if current else ())
+
+
+def _may_lose_data(current: Part, saved: Part | None) -> bool:
+    then = saved.content if saved else b""
+    if not current.write_access or current.content == then:
+        return False
+    if saved is None and "created" not in current.restore:
+        return False  # An undo leaves a file that was only discovered.
+    if saved and saved.restore.get("real_path") != current.restore.get("real_path"):
+        return False  # The file came with its release, in whose directory it stays.
+    if current.write_access is WriteAccess.DATA:
+        return True
+    new, old = (sum(1 for _ in statements_of(it)) for it in (current.content, then))
+    return new - old >= MIN_NEW_RECORDS
 
 
 def _differs_only_in_access(current: Part, saved: Part) -> bool:

@@ -7,9 +7,15 @@ from msgspec.structs import replace
 
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
+from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView, Remedy
 from engine.changes.model import RISKS_FORMAT
-from engine.changes.undo_risks import DATA_STORE_VERSION, PATH_PERMISSIONS, merged_risks
+from engine.changes.undo_risks import (
+    DATA_STORE_VERSION,
+    PATH_PERMISSIONS,
+    REFUSED_REQUESTS,
+    merged_risks,
+)
 from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
@@ -109,7 +115,7 @@ class RevertRemedy(Remedy):
             if (
                 own is not None
                 and hypothesis.service in instances
-                and action in (own, *_companions(blamed, view))
+                and any(_covers(action, it) for it in (own, *_companions(blamed, view)))
             ):
                 return AssessmentVerdict.ACCEPT
         is_known = isinstance(action, RevertChange) and action.change in view.window.changes.by_id
@@ -161,6 +167,7 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
         agreed is not None
         and isinstance(agreed.record, ChangeObserved)
         and _is_justified(blamed, view)
+        and not turns_clients_away(blamed, view.window, view.now_ms)
         and not _has_migration(blamed.service, [agreed.record], view)
         and (
             view.machine.law.catalogue.fold >= RISKS_FORMAT
@@ -176,6 +183,11 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
             if it.id in blamed.changes
         )
     )
+
+
+def _covers(action: Repair, own: RevertChange) -> bool:
+    """Check whether ``action`` is this agent's own undo, or only adds a refusal that another has seen."""
+    return action in (own, replace(own, risks=merged_risks((own.risks, (REFUSED_REQUESTS,)))))
 
 
 def _restores_permissions(action: Repair) -> TypeGuard[RevertChange]:
@@ -305,6 +317,8 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     risks = merged_risks(
         (state.risks_of(restored), _data_risks(undone, view), *(it.undo_risks for it in undone))
     )
+    if turns_clients_away(deployment, view.window, view.now_ms):
+        risks = merged_risks((risks, (REFUSED_REQUESTS,)))
     if risks and view.machine.law.catalogue.fold < RISKS_FORMAT:
         return None  # This ledger cannot make the plan wait for an approval.
     return RevertChange(

@@ -14,8 +14,10 @@ from engine.changes.observer import Part
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.saved_states import SavedStates
 from engine.changes.undo_risks import (
+    ACCESS_RULE,
     FILE_PERMISSIONS,
     PATH_PERMISSIONS,
+    SERVICE_DATA,
     WEAKER_PROTECTION,
     merged_risks,
     risk_reason,
@@ -298,8 +300,10 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             raise ActionRefusedError("the undo restores an earlier secret, so it needs approval")
 
     def _require_declared_risks(self, action: RevertChange, changes: Sequence[PartChange]) -> None:
-        """Refuse a risk that nobody approved. Taking back an undo restores the user's own protection."""
-        accepted = {*action.risks, *([WEAKER_PROTECTION] if self._is_reversal(action) else [])}
+        """Refuse a risk that nobody approved. Taking back an undo restores the user's own state."""
+        accepted = set(action.risks)
+        if self._is_reversal(action):
+            accepted |= {ACCESS_RULE, SERVICE_DATA, WEAKER_PROTECTION}
         if WEAKER_PROTECTION in accepted:
             accepted.add(FILE_PERMISSIONS)  # The same change of mode, in the other direction.
         for risk in merged_risks(undo_risks(*it) for it in changes):

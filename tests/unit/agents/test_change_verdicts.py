@@ -301,6 +301,20 @@ def test_a_proxy_edit_that_rejects_all_visitors_is_reverted() -> None:
     assert (site.agreed(change).reason, blamed(site)) == (Reason.REJECTED, [change.id])
 
 
+@pytest.mark.parametrize(
+    ("status", "is_probed", "needs_approval"),
+    [(403, True, True), (401, False, True), (404, True, False), (502, True, False)],
+)
+def test_the_undo_of_an_edit_that_refuses_visitors_warns(status, is_probed, needs_approval) -> None:
+    site = DeployedSite()
+    site.deploy(answers(status), PROXY, ChangeKind.CONFIG)
+    site.probe_failure = status_reason(status) if is_probed else ""
+    site.execute()
+    assert [bool(it.risks) for it in site.reverted] == [needs_approval]
+    plan = [it.plan for it in site.submitted if isinstance(it, PlanProposed)][-1]
+    assert ("access restriction" in plan_warning(plan, None, 0)) == needs_approval
+
+
 def test_an_unknown_host_name_in_a_new_variable_leads_to_the_undo() -> None:
     site = DeployedSite()
     site.deploy(answers(500), kind=ChangeKind.ENVIRONMENT)

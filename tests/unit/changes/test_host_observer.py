@@ -20,6 +20,7 @@ from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.settings import ChangesConfig
 from engine.changes.supervisor_files import replace_section
+from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.table import table_lines
@@ -369,3 +370,22 @@ def test_the_name_of_a_users_service_opens_none_of_roots_files(machine, monkeypa
     assert b"private" not in found["shop/main.conf"].content
     assert not found["shop/main.conf"].restore
     assert found["listed.conf"].restore
+
+
+def test_a_new_include_of_an_old_allow_list_is_a_restriction(machine: Machine) -> None:
+    machine.write("etc/staff.conf", "deny all;")
+    machine.write("etc/main.conf", "")
+    machine.unit("ExecStart=/bin/shop --config ROOT/etc/main.conf")
+    saved = machine.part("etc/main.conf")
+    machine.write("etc/main.conf", "include staff.conf;")
+    assert undo_risks(machine.part("etc/main.conf"), saved) == (ACCESS_RULE,)
+
+
+def test_a_file_that_changed_before_a_crash_may_be_the_services_data(machine: Machine) -> None:
+    machine.write("app/stock.toml", "pens = 4")
+    machine.unit("ExecStart=/bin/shop ROOT/app/stock.toml")
+    machine.start("app")
+    saved = machine.part("app/stock.toml")
+    machine.write("app/stock.toml", "pens = 3")
+    machine.stop()
+    assert undo_risks(machine.part("app/stock.toml"), saved) == (SERVICE_DATA,)

@@ -7,9 +7,12 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from functools import cache
 
 from msgspec.structs import replace
 
+from engine.changes.access_rules import has_restriction
 from engine.changes.certificates import describe_certificates
 from engine.changes.host import references
 from engine.changes.host.launch import (
@@ -23,10 +26,11 @@ from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import CODE_SUFFIXES, is_application_directory, is_system_path
 from engine.changes.host.servers import Loading, Server, is_general_program, server_of
 from engine.changes.host.sqlite_format import database_names
-from engine.changes.observer import ContentFormat, Part
+from engine.changes.observer import ContentFormat, Part, WriteAccess
 from engine.changes.read.files import digest_text, ownership_of, real_path, user_name
 from engine.changes.read.host import git, releases
 from engine.changes.read.host.configuration import (
+    MAX_FILES,
     ConfigurationSearch,
     FoundFile,
     find_program,
@@ -46,6 +50,7 @@ from engine.changes.read.host.processes import (
 from engine.changes.read.host.programs import program_part
 from engine.changes.read.host.proxies import ProxyLaunch, ProxySearch, proxy_of
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.changes.read.writers import ServiceWriters, only_reads
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION
@@ -115,6 +120,7 @@ class ServiceScan:
         self._launch_author: User | None = None
         """The user besides root who can edit the service's definition or its variables."""
         self._unsafe_check: tuple[str, ...] = ()
+        self._writers = ServiceWriters(pids)
         self.search = ConfigurationSearch(paths)
         self.server: Server | None = None
         self.removed: list[PartKey] = []
@@ -256,6 +262,7 @@ class ServiceScan:
         self._owner = self._manager_owner()
         self.user = self.search.observed = self._owner or self._service_user()
         self._origins = PathOrigins(self.paths, self.user)
+        self._writers = ServiceWriters(self.pids, self.user)
         author = self._origins.author_of(memory.definition.files) or self._owner
         self._variables = dict(launch.variables)
         for pattern in launch.variable_files:
@@ -516,6 +523,23 @@ class ServiceScan:
         if definition.section:
             self._read_section(definition.files[0], definition.section)
         self._permit_aliases()
+        self._mark_restricting_includes()
+
+    def _mark_restricting_includes(self) -> None:
+        """Note the includes of files with access rules."""
+        files = [it for it in self._parts.values() if it[0].kind is ChangeKind.CONFIG]
+        restricts = cache(has_restriction)
+        for part, loading in files:
+            includes = references.references_in(part.content.decode(errors="replace")).includes
+            found = tuple(
+                pattern
+                for pattern in dict.fromkeys(includes[:MAX_FILES])
+                if any(
+                    fnmatchcase(it.name, f"*/{pattern.lstrip('./')}") and restricts(it.content)
+                    for it, _ in files
+                )
+            )
+            self._parts[part.key] = (replace(part, restricting_includes=found), loading)
 
     def _permit_aliases(self) -> None:
         """Keep a file that root has named restorable, although a user's link leads to it too."""
@@ -596,6 +620,10 @@ class ServiceScan:
                     part = replace(part, is_read_only=not file.may_be_restored())
             if path in self._memory.created or (earlier and "created" in earlier.restore):
                 restore["created"] = path
+            if kind is not ChangeKind.UNIT and not self._only_reads(use, file.data):
+                before = earlier.write_access if earlier else WriteAccess.NONE
+                access = self._writers.access(path, file, before, is_variables=use.is_variables)
+                part = replace(part, write_access=access)
         # A release may be built long before its link is moved, and only then do its files appear.
         moved = (it for it, _ in self._parts.values() if "link" in it.restore)
         times = [it.changed_ms for it in moved if is_within(path, it.name)]
@@ -603,6 +631,13 @@ class ServiceScan:
         if path.endswith(".php"):
             use = replace(use, loading=Loading.AT_ONCE)
         self._add(self._with_test(replace(part, restore=restore), use), use.loading)
+
+    def _only_reads(self, use: FoundFile, content: bytes) -> bool:
+        """Check whether a file configures a known server or proxy, and not an application in it."""
+        programs = (it for it, _ in self._started_programs())
+        return use.loading is not Loading.AT_ONCE and any(
+            only_reads(it, content) for it in programs
+        )
 
     def _with_test(self, part: Part, use: FoundFile) -> Part:
         """Add the user who tests a restored file, or replace a test that root must not run by a risk."""

@@ -8,8 +8,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.observer import ContentFormat, Part, PartsReading
+from engine.changes.observer import ContentFormat, Part, PartsReading, WriteAccess
 from engine.changes.read.files import FileReader, FileSignature, digest_text, signature_of
+from engine.changes.read.writers import ServiceWriters, only_reads
 from engine.core.types import ChangeKind
 from engine.remediation.orchestrators.docker.config_rules import (
     BindMount,
@@ -41,15 +42,25 @@ class MountedFiles:
         self._service = service
         self._reader = reader
         self._listings: dict[BindMount, _Listing] = {}
+        self._pids: Sequence[int] = ()
+        self._access: dict[str, tuple[int, WriteAccess]] = {}
+        """The access of ``_pids`` to each file, with the time of the change at which it was read."""
 
     def read(
-        self, mounts: Sequence[BindMount], started_ms: int, known: Known, skipped: Collection[str]
+        self,
+        mounts: Sequence[BindMount],
+        started_ms: int,
+        known: Known,
+        skipped: Collection[str],
+        pids: Sequence[int] = (),
     ) -> PartsReading:
         """Read the files of ``mounts``, except those in ``skipped``.
 
         ``started_ms`` is when the service last started, in Unix milliseconds.
         """
         self._listings = {mount: it for mount, it in self._listings.items() if mount in mounts}
+        if pids != self._pids or len(self._access) > MAX_ENTRIES:
+            self._pids, self._access = pids, {}
         parts: dict[str, Part] = {}
         unreadable: list[str] = []
         for mount in mounts:
@@ -108,7 +119,23 @@ class MountedFiles:
             path in self._listings[mount].created or "created" in known.get(part.key, part).restore
         ):
             restore["created"] = path
-        return replace(part, restore=restore)
+        access = self._write_access(mount, part, known.get(part.key, part).write_access)
+        return replace(part, restore=restore, write_access=access)
+
+    def _write_access(self, mount: BindMount, part: Part, earlier: WriteAccess) -> WriteAccess:
+        if mount.is_read_only:
+            return WriteAccess.NONE
+        read_ms, access = self._access.get(part.name, (-1, earlier))
+        if read_ms != part.changed_ms:
+            writers = ServiceWriters(self._pids)
+            inside = str(mount.target / Path(part.name).relative_to(mount.source))
+            access = writers.access(inside, self._reader.read(part.name), earlier)
+            if not inside.endswith(".php") and any(
+                only_reads(it, part.content) for it in writers.programs
+            ):
+                access = WriteAccess.NONE
+            self._access[part.name] = (part.changed_ms, access)
+        return access
 
     def _problem(self, mount: BindMount, path: str, error: OSError) -> list[str]:
         is_expected = path != mount.source or may_contain_config(mount, PurePosixPath())

@@ -93,7 +93,7 @@ class ContainerObserver(Observer):
             raise CheckUnavailableError(str(error)) from None
         self._revisions = revisions
         self._tag_live_images(context.now_ms)
-        found = [self._parts(service, it, known) for service, it in self._readings.items()]
+        found = [self._parts(service, it, known, context) for service, it in self._readings.items()]
         return PartsReading(
             parts=tuple(part for it in found for part in it.parts),
             removed=tuple(key for it in found for key in it.removed),
@@ -103,14 +103,17 @@ class ContainerObserver(Observer):
             ),
         )
 
-    def _parts(self, service: str, reading: _Reading, known: Known) -> PartsReading:
+    def _parts(
+        self, service: str, reading: _Reading, known: Known, context: CheckContext
+    ) -> PartsReading:
         if reading.problem:
             return PartsReading(unreadable=(reading.problem,))
         if reading.mounts and not self._is_local:
             problem = f"Changes to the files that {service} mounts are not seen: they are on another host."
             return PartsReading(parts=reading.parts, unreadable=(problem,))
+        pids = target.pids if (target := context.service(service)) else ()
         files = self._files[service].read(
-            reading.mounts, reading.started_ms, known, reading.project_files
+            reading.mounts, reading.started_ms, known, reading.project_files, pids
         )
         return replace(files, parts=(*reading.parts, *files.parts))
 
