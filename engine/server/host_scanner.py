@@ -1,16 +1,17 @@
 """Scans the host for services that are new, gone or on another port."""
 
+import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-import aiohttp
 import msgspec
 from msgspec.structs import replace
 
 from engine.checks.host.read import proc
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
+from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.open_ports import with_open_ports
 from engine.config.discovery.scan import DiscoveryOptions, list_services
@@ -21,6 +22,8 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatu
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
 from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult
 from engine.remediation.orchestrators.process.binding import UnmanagedProcess
 from engine.server.host_definitions import QUERY_ERRORS, Definition, is_undefined, read_definition
@@ -79,7 +82,7 @@ class HostScanner:
                 await self._remember(key, found[key])
         for key in new & self._known.keys():
             if not self._known[key].definition.is_transient:
-                shown[key] = await self._with_health(key, found[key])
+                shown[key] = await self._with_health(key, found)
         effective = with_discovered_workloads(settings, fleet)
         self.health_ports, self.is_port_unconfirmed = set(), False
         moved = [
@@ -110,11 +113,14 @@ class HostScanner:
             return proc.link(f"/proc/{service.pid}/fd/1").startswith(("/dev/pts/", "/dev/tty"))
         return self._known[key].definition.is_interactive and not service.ports
 
-    async def _with_health(self, key: str, service: DiscoveredService) -> DiscoveredService:
-        known = self._known[key]
+    async def _with_health(
+        self, key: str, found: Mapping[str, DiscoveredService]
+    ) -> DiscoveredService:
+        known, service = self._known[key], found[key]
         is_known = known.health and port_of(known.health) in service.ports
         if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
-            (asked,) = await with_open_ports(await with_health(await with_listeners([service])))
+            examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
+            (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
             known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
             self._known[key] = replace(known, beside_health=service.ports)
         return replace(service, health=known.health)
@@ -175,7 +181,7 @@ def ended_processes(settings: EngineSettings, status: ReportedFleetStatus) -> se
 
 async def _passes(url: str, service: str, settings: EngineSettings) -> bool:
     host, expect = settings.host.get(service, ""), settings.expect.get(service)
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=TIMEOUT_S)) as session:
+    async with HOST.http_session(RequestTest.HEALTH_CHECK, TIMEOUT_S) as session:
         response = await run_health_check(session, url, host, expect=expect)
     return response.answer is HealthCheckResult.WELL
 

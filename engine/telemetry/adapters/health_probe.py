@@ -4,6 +4,9 @@
 """
 
 import asyncio
+import errno
+import os
+import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -21,6 +24,8 @@ from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
+from engine.host.effects import ConnectionTest, RequestTest
+from engine.host.local import HOST, Endpoint
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -38,6 +43,8 @@ from engine.telemetry.probe_schedule import (
 )
 from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target, shown_url
 from engine.telemetry.samples import HealthCheckResult
+from engine.topology.model import Site
+from engine.topology.reachable import is_private_url
 
 __all__ = [
     "CONNECT_TIMEOUT_S",
@@ -55,6 +62,10 @@ TICK_S = 0.25
 CONNECT_TIMEOUT_S = 1.9
 """TCP connect timeout. A listening port accepts connections immediately."""
 GREETING_TIMEOUT_S = 0.2
+MYSQL_PORT = 3306
+_MYSQL_GREETING = re.compile(rb"(?s).\0\0\0\n\d+\.\d")
+_COUNTING_SERVERS: set[Endpoint] = set()
+"""The checked servers that greet as MySQL, which blocks a remote host after 100 connections without a login."""
 MAX_GREETING_BYTES = 512
 """Maximum size of a server greeting.
 
@@ -154,17 +165,15 @@ class CheckRunner:
         self._suspected = suspected
         self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
         """Returns the services that real traffic shows to be working at the given Unix time."""
+        self.sites: Callable[[], Sequence[Site]] = tuple
+        """Returns the sites on the map, whose private routes no redirect may reach."""
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
         # Use a new connection for each request, so that each check also tests that the port accepts
-        # connections.
-        connector = aiohttp.TCPConnector(force_close=True)
-        # A load balancer's cookie would tie this process to one replica.
-        jar = aiohttp.DummyCookieJar()
-        timeout = aiohttp.ClientTimeout(total=None)
+        # connections. A load balancer's cookie would tie this process to one replica.
         async with (
-            aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=jar) as session,
+            HOST.http_session(RequestTest.NAMED_BY_USER, None, keeps_connections=False) as session,
             asyncio.TaskGroup() as tasks,
         ):
             scheduler, late_s = current_scheduler(), 0.0
@@ -218,7 +227,7 @@ class CheckRunner:
     ) -> None:
         sharing = address.questions[url]
         question = next((it for it in sharing if it.expect), sharing[0])
-        ask = probe if question.promise else run_health_check
+        ask = partial(probe, sites=self.sites()) if question.promise else run_health_check
         said = address.said = await ask(
             session, url, question.host, question.trust, question.expect
         )
@@ -308,14 +317,32 @@ async def accepts_connections(address: str) -> bool:
         OSError: The connection failed, or timed out (``TimeoutError``).
     """
     host, _, port = address.rpartition(":")
+    endpoint = Endpoint(host=host.strip("[]"), port=int(port))
+    if endpoint in _COUNTING_SERVERS or (endpoint.port == MYSQL_PORT and _is_remote(endpoint)):
+        await asyncio.to_thread(_test_silently, endpoint)
+        return True
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
-        reader, writer = await asyncio.open_connection(host.strip("[]"), int(port))
+        reader, writer = await HOST.open_stream(ConnectionTest.GREETING, endpoint)
     greeting = b""
     with suppress(TimeoutError, OSError):
         async with asyncio.timeout(GREETING_TIMEOUT_S):
             greeting = await reader.read(MAX_GREETING_BYTES)
     writer.transport.abort()
+    if _MYSQL_GREETING.match(greeting) and _is_remote(endpoint):
+        _COUNTING_SERVERS.add(endpoint)
     return cause_in(greeting.decode(errors="replace")) != CONNECTIONS_EXHAUSTED
+
+
+def _is_remote(endpoint: Endpoint) -> bool:
+    return endpoint.host not in ("127.0.0.1", "::1", "localhost")
+
+
+def _test_silently(endpoint: Endpoint) -> None:
+    """Raise ``OSError`` unless an address of ``endpoint`` answers an incomplete handshake."""
+    resolved = [Endpoint(host=it, port=endpoint.port) for it in HOST.look_up(endpoint.host)]
+    errors = HOST.test_ports(resolved, CONNECT_TIMEOUT_S).values()
+    if number := min(errors, default=errno.ETIMEDOUT):
+        raise OSError(number, os.strerror(number))
 
 
 async def run_health_check(
@@ -345,8 +372,9 @@ async def probe(
     host: str = "",
     trust: Trust = SYSTEM,
     expect: BodyExpectation | None = None,
+    sites: Sequence[Site] = (),
 ) -> CheckResponse:
-    """Request ``url`` as a visitor would, following redirects within the site and no others."""
+    """Request ``url`` as a visitor would. Follow redirects within the site, but not to private routes of ``sites``."""
     target, cookies, warning = RequestTarget(url, host), dict[str, str](), ""
     parts = urlsplit(url)
     if trust == SYSTEM and parts.scheme == "http" and not host and _is_unnamed(parts.hostname):
@@ -362,9 +390,10 @@ async def probe(
     for count in range(MAX_REDIRECTS + 1):
         said, location = await _request(session, target, trust, cookies, expect)
         following = redirect_target(target, location) if location else None
-        if following is None:
+        if following is None or is_private_url(sites, following.public_url):
             if location:
-                warning = f"{url} redirects to another site, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
+                where = "a restricted route or a third party" if following else "another site"
+                warning = f"{url} redirects to {where}, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
             final = shown_url(target.public_url) if count else ""
             return msgspec.structs.replace(said, redirected_to=final, warning=warning)
         target = following
