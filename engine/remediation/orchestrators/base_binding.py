@@ -12,7 +12,7 @@ __all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
 
 NON_IDENTITY_FIELDS = ("dial", "most_replicas")
 """Fields that can change without making the binding refer to a different service."""
-_LEGACY_DEFAULTS = {"kind": "Deployment", "owner": ""}
+_LEGACY_DEFAULTS = {"kind": "Deployment", "owner": "", "namespace": ""}
 """Fields that were added in a later release, with the value that was implied before."""
 
 

@@ -19,12 +19,16 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
     """The user who runs the daemon."""
     home: str
     """The daemon's ``PM2_HOME``, usually ``.pm2`` in that user's home directory."""
+    namespace: str = ""
+    """The application's namespace. It is needed only if several namespaces have this name."""
 
     def __post_init__(self) -> None:
         """Validate the names and the path."""
         check_name("user", self.user, USER_NAME, "deploy")
         if not self.app or not self.app.isprintable():
             raise ValueError(f"app is {self.app!r}; use the name that pm2 list shows")
+        if not self.namespace.isprintable():
+            raise ValueError(f"namespace is {self.namespace!r}; use the one that pm2 list shows")
         if not self.home.startswith("/") or not self.home.isprintable():
             raise ValueError(f"home is {self.home!r}; use an absolute path")
 
@@ -35,6 +39,9 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
 
     def line_for(self, action: Action) -> str:
         """Return the command that has the same effect as the request to the daemon."""
+        if isinstance(action, RestartService) and self.namespace:
+            # ``pm2 restart NAME`` would restart the application in every namespace.
+            return f"PM2 restarts {self.app} in the namespace {self.namespace}"
         if isinstance(action, RestartService):
             return pm2_line(self.user, self.home, "restart", self.app)
         return "nothing: PM2 does not support rollbacks"

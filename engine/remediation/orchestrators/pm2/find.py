@@ -35,6 +35,7 @@ from engine.remediation.orchestrators.pm2.state import (
     Pm2Environment,
     Pm2Instance,
     application_state,
+    in_namespace,
 )
 from engine.topology.model import Omission
 
@@ -76,13 +77,23 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
             applications, state = _saved_applications(home), "down (PM2 is not running)"
     except StateUnavailableError as error:
         return DiscoveryResult("pm2", False, one_line(str(error)), one_line(error.mend))
+    resources: dict[str, dict[str, str]] = {}
+    for app, named in list(applications.items()):
+        resources[app] = {"type": "pm2", "app": app, "user": user, "home": home}
+        # A unique name gets no namespace, so that the resource equals that in earlier settings.
+        if len(namespaces := sorted({it.namespace for it in named})) > 1:
+            del applications[app]
+            for namespace in namespaces:
+                name = f"{app} ({namespace})"
+                applications[name] = in_namespace(named, namespace)
+                resources[name] = {**resources[app], "namespace": namespace}
     modules = [name for name, it in applications.items() if it[0].env.pmx_module]
     ports = cluster_ports(applications)
     services = tuple(
         DiscoveredService(
             name=name,
             place=f"pm2 {user}",
-            resource={"type": "pm2", "app": name, "user": user, "home": home},
+            resource={**resources[name]},
             state=state or _state(instances),
             pid=next(iter(pids := application_state(instances).processes), 0),
             more_pids=pids[1:],
@@ -129,7 +140,8 @@ async def is_deleted(binding: Pm2, listed_by_ns: int) -> bool:
         OSError: A new daemon has no saved list.
     """
     home = binding.home
-    if binding.app in await list_applications(binding.user, home) | _saved_applications(home):
+    lists = (await list_applications(binding.user, home), _saved_applications(home))
+    if any(in_namespace(it.get(binding.app, ()), binding.namespace) for it in lists):
         return False
     started_ns = daemon_started_ns(home)
     return started_ns == listed_by_ns or os.lstat(f"{home}/dump.pm2").st_mtime_ns > started_ns

@@ -15,12 +15,13 @@ from engine.remediation.orchestrators.pm2.state import (
     RestartCount,
     application_state,
     count_restarts,
+    in_namespace,
 )
 
 LOG_TAIL_BYTES = 16_384
 MAX_REMEMBERED = 4_096
-_listed_by_ns: dict[tuple[str, str], int] = {}
-"""By home and application, the daemon that last listed it. A new fleet has new readers."""
+_listed_by_ns: dict[str, int] = {}
+"""By binding, the daemon that last listed its application. A new fleet has new readers."""
 
 
 def source(_binding: Pm2) -> tuple["ApplicationReader", Sequence[str]]:
@@ -66,13 +67,13 @@ class ApplicationReader:
         if len(_listed_by_ns) > MAX_REMEMBERED:
             _listed_by_ns.clear()
         for service, binding in bindings.items():
-            if instances := applications.get(binding.app):
-                _listed_by_ns[home, binding.app] = daemon_ns
+            if instances := in_namespace(applications.get(binding.app, ()), binding.namespace):
+                _listed_by_ns[binding.identity] = daemon_ns
                 self._stopped.discard(service)
                 restarts = [self._counts[it.pm_id].automatic for it in instances]
                 found[service] = application_state(instances, restarts, log)
             else:
-                is_deleted = _listed_by_ns.get((home, binding.app)) == daemon_ns
+                is_deleted = _listed_by_ns.get(binding.identity) == daemon_ns
                 is_manual = is_deleted or service in self._stopped
                 found[service] = ObservedState(
                     False, exit="not listed by PM2", on_purpose=is_manual

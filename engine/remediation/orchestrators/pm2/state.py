@@ -14,6 +14,7 @@ from engine.consensus.cluster.findings import (
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
 from engine.remediation.orchestrators.observed_state import ObservedState
 
+_DEFAULT_NAMESPACE = "default"
 _RUNNING = {
     "online": OrchestratorPhase.NONE,
     "launching": OrchestratorPhase.STARTING,
@@ -40,6 +41,7 @@ class Pm2Environment(msgspec.Struct, frozen=True):
     port: object = msgspec.field(name="PORT", default=None)
     pm_err_log_path: str = ""
     pm_out_log_path: str = ""
+    namespace: str | int | None = None
 
     @property
     def runs_once(self) -> bool:
@@ -56,6 +58,11 @@ class Pm2Instance(msgspec.Struct, frozen=True):
     pid: int | None = None
 
     @property
+    def namespace(self) -> str:
+        """The namespace, which PM2 before version 4 does not report."""
+        return str(self.env.namespace or _DEFAULT_NAMESPACE)
+
+    @property
     def is_running(self) -> bool:
         """Whether the instance has a process."""
         return self.env.status in _RUNNING
@@ -65,6 +72,16 @@ class Pm2Instance(msgspec.Struct, frozen=True):
         """Whether PM2 has given up. With a restart delay, it then shows "waiting restart" forever."""
         is_stuck = self.env.status == "waiting restart" and self.env.created_at is None
         return self.env.status == "errored" or is_stuck
+
+
+def in_namespace(instances: Sequence[Pm2Instance], namespace: str) -> list[Pm2Instance]:
+    """Return those instances of one name that a binding means.
+
+    Without a namespace, it means the default one if that had the name first, and otherwise all.
+    """
+    if not namespace and instances and instances[0].namespace == _DEFAULT_NAMESPACE:
+        namespace = _DEFAULT_NAMESPACE
+    return [it for it in instances if namespace in ("", it.namespace)]
 
 
 class RestartCount(msgspec.Struct, frozen=True):

@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 
+import msgspec
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
@@ -23,6 +24,7 @@ from engine.remediation.orchestrators.pm2.state import (
     application_state,
     count_restarts,
 )
+from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.server.host_definitions import is_undefined, read_definition
 
 USER = user_name(os.geteuid())
@@ -155,3 +157,24 @@ async def test_an_application_that_a_new_daemon_lacks_is_down_and_not_removed(pm
     assert await state(web) == (False, False, False)
     run("save")
     assert (await state(web))[0]
+
+
+async def test_a_restart_stays_in_its_namespace(pm2):
+    home, run = pm2
+    restart, context = RestartService("a", InstanceId(0, 0, "")), ActionContext("", home, list, id)
+    unqualified = Pm2(app="cart", user=USER, home=str(home))
+    assert "namespace" not in unqualified.identity
+    run("start", "web.js", "--force", "--name", "cart", "--namespace", "blue")
+    assert not await change(unqualified, restart, context)
+    run("start", "web.js", "--force", "--name", "cart", "--namespace", "green")
+    run("stop", "green")
+    services = (await find_applications(USER, str(home))).services
+    found = (msgspec.convert(it.resource, Pm2) for it in services)
+    bindings = {it.namespace: it for it in found if it.app == "cart"}
+    before = await ApplicationReader().look(bindings)
+    await change(bindings["blue"], restart, context)
+    with pytest.raises(ActionRefusedError, match="several namespaces"):
+        await change(unqualified, restart, context)
+    after = await ApplicationReader().look(bindings)
+    assert after["blue"].pid not in (0, before["blue"].pid)
+    assert (after["green"].alive, after["green"].on_purpose) == (False, True)
