@@ -1,4 +1,4 @@
-"""The drain changes only a server's weight, and never empties a backend."""
+"""Without sticky sessions, the drain changes only a server's weight, and never empties a backend."""
 
 import asyncio
 from collections.abc import AsyncIterator
