@@ -32,7 +32,8 @@ from engine._compat.command_aliases import (
 from engine.cli import CommandError
 from engine.cli.command_table import COMMANDS, FIRST_EXAMPLES, GROUPS, HEADINGS, Command
 from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, use_utf8_output
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.cli.redacted_output import redacted_output
+from engine.core.redaction import redact_output
 
 if TYPE_CHECKING:
     from engine.core.paths import DataPaths
@@ -391,7 +392,7 @@ def complain(chosen: str | None, message: str) -> None:
     Control characters are removed, since the message may quote untrusted text.
     """
     name = f"{NAME} {chosen}" if chosen else NAME
-    letters = (it if it.isprintable() else " " for it in mask_url_passwords(message))
+    letters = (it if it.isprintable() else " " for it in redact_output(message))
     print(f"{name}: {' '.join(''.join(letters).split())}", file=sys.stderr)
 
 
@@ -418,7 +419,8 @@ def main(arguments: list[str]) -> int:
         importlib.import_module("engine.core.process.priority").raise_priority()
     try:
         args = make_parser(chosen).parse_args(arguments)
-        code = int(args.run(args))
+        with redacted_output(command.module if command else ""):
+            code = int(args.run(args))
         sys.stdout.flush()
     except KeyboardInterrupt:
         return INTERRUPTED

@@ -24,6 +24,7 @@ from engine.checks.store_roles import StoreRole
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
+from engine.core.redaction import redact_output
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
 
@@ -195,11 +196,18 @@ class ReportBuilder:
         )
 
 
+def is_fix_target(part: object) -> bool:
+    """Check whether a fix may name this part of a report, which must then leave the actuator unchanged."""
+    return isinstance(part, ProxyServer) or (
+        isinstance(part, CheckedObject) and part.kind in ("mount", "client", "session", "replica")
+    )
+
+
 def _limited(chain: Sequence[str]) -> tuple[str, ...]:
-    """Shorten a chain, whose last lines matter most. The walk has redacted it. No command is cut."""
+    """Shorten a chain, whose last lines matter most. No command and no secret is cut."""
     kept = chain if len(chain) <= MAX_DETAILS else (chain[0], *chain[1 - MAX_DETAILS :])
     whole = (it for it in kept if len(it) <= MAX_TEXT_CHARS or not it.startswith("Next: "))
-    return tuple(it.strip()[:MAX_TEXT_CHARS] for it in whole)
+    return tuple(redact_output(it.strip())[:MAX_TEXT_CHARS] for it in whole)
 
 
 def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:

@@ -17,6 +17,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.standard_keys import with_standard_keys
+from engine.core.redacted_fields import redact_fields
 
 Emit = Callable[[object], None]
 STATE_HZ = 1
@@ -28,7 +29,7 @@ def main(request: str) -> None:
     output, sys.stdout = sys.stdout.buffer, sys.stderr  # Log lines must not mix with the results.
 
     def emit(message: object) -> None:
-        output.write(msgspec.json.encode(message) + b"\n")
+        output.write(msgspec.json.encode(redact_fields(message)) + b"\n")
         output.flush()
 
     fields = json.loads(request)

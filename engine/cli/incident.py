@@ -25,6 +25,7 @@ from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.io.standard_keys import with_standard_keys
+from engine.core.redacted_fields import redact_fields
 from engine.core.types import FaultKind
 from engine.stream import local_instances
 from engine.stream.briefs import SEVERITY_NAMES
@@ -331,7 +332,10 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
 
 
 def _as_json(value: object) -> str:
-    return msgspec.json.format(msgspec.json.encode(with_standard_keys(value))).decode() + "\n"
+    return (
+        msgspec.json.format(msgspec.json.encode(with_standard_keys(redact_fields(value)))).decode()
+        + "\n"
+    )
 
 
 def _as_csv(rows: Sequence[PastIncident]) -> str:
@@ -340,7 +344,7 @@ def _as_csv(rows: Sequence[PastIncident]) -> str:
     file = io.StringIO()
     writer = csv.writer(file)
     writer.writerow(_CSV)
-    for row in rows:
+    for row in map(redact_fields, rows):
         times = [_iso(at_ms) if at_ms else "" for at_ms in (row.opened_ms, row.closed_ms)]
         texts = (row.key, row.title, row.status, *times, row.service, row.kind, row.repair)
         writer.writerow([*map(escape_cell, texts), row.severity or ""])

@@ -1,7 +1,7 @@
 """The forms that give a credential away in any text: diffs, logs, messages and the undo guard. No I/O."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from engine.core.secret_names import holds_credential
 
@@ -45,6 +45,44 @@ _NAMED = (
     ("--", re.compile(rf"(?<![\w-])--(?P<name>[\w.-]{{2,64}}+)(?:=| +(?!-))(?={_VALUE})")),
     ("=", re.compile(rf"(?<!\w)(?P<name>[A-Z][A-Z\d_]{{2,64}}+)=(?={_VALUE})")),
 )
+_PEM = re.compile(
+    r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL
+)
+_WEB_TOKEN = re.compile(r"(?<![\w-])(?P<head>[\w-]{11,}+)\.[\w-]{8,}+(?:\.[\w-]*+)?")
+"""A token that may contain a JSON Web Token (RFC 7519).
+
+Searching for the ``eyJ`` prefix directly would rescan the line from every occurrence.
+"""
+_WEB_TOKEN_BEGINS = re.compile(r"\beyJ(?=[\w-]{8})")
+_TOKENS = re.compile(
+    r"\b(?:"
+    r"(?:AKIA|ASIA|AGPA|AIDA|AROA)[A-Z0-9]{16}"  # AWS key ids
+    r"|gh[pousr]_[A-Za-z0-9]{20,}|github_pat_\w{20,}"
+    r"|glpat-[\w-]{16,}"
+    r"|xox[abeprs]-[\w-]{10,}"
+    r"|(?:sk|pk|rk)_(?:live|test)_[A-Za-z0-9]{10,}"
+    r"|sk-(?:[a-z]+-)?[A-Za-z0-9_-]{20,}"
+    r"|AIza[\w-]{30,}"
+    r"|ya29\.[\w-]{20,}"
+    r"|\d{8,12}(?::|%3A)AA[\w-]{30,}"  # Telegram
+    r"|npm_[A-Za-z0-9]{30,}"
+    r"|SG\.[\w-]{16,}\.[\w-]{16,}"
+    r")"
+)
+
+
+def mask_token_formats(text: str, is_secret: Callable[[str], bool] = bool) -> str:
+    """Return ``text`` without private keys, web tokens and the providers' tokens that ``is_secret`` accepts."""
+    if "PRIVATE KEY" in text:
+        text = _PEM.sub(MASK, text)
+    if "eyJ" in text:
+        text = _WEB_TOKEN.sub(_without_web_token, text)
+    return _TOKENS.sub(lambda it: MASK if is_secret(it[0]) else it[0], text)
+
+
+def _without_web_token(match: re.Match[str]) -> str:
+    begins = _WEB_TOKEN_BEGINS.search(match["head"])
+    return match[0] if begins is None else f"{match['head'][: begins.start()]}<secret>"
 
 
 def credentials_in(text: str) -> Iterator[str]:
@@ -52,7 +90,7 @@ def credentials_in(text: str) -> Iterator[str]:
     return (it["secret"] for hint, form in _FORMS if hint in text for it in form.finditer(text))
 
 
-def mask_credentials(text: str) -> str:
+def mask_credentials(text: str, is_secret: Callable[[str], bool] = bool) -> str:
     """Return ``text`` without those credentials, and without the values of secret options and variables."""
     spans = [
         it.span("secret")
@@ -60,7 +98,7 @@ def mask_credentials(text: str) -> str:
         if hint in text
         for it in form.finditer(text)
         if "name" not in form.groupindex or holds_credential(it["name"], it["secret"].strip("\"'"))
-        if not it["secret"].lstrip("\"'").startswith(MASK)
+        if not it["secret"].lstrip("\"'").startswith(MASK) and is_secret(it["secret"])
     ]
     pieces, done = list[str](), 0
     for start, end in sorted(spans):

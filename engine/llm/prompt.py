@@ -12,7 +12,7 @@ from engine.llm.command_detection import without_commands
 from engine.llm.model import Prompt
 from engine.llm.request import ExternalQuote, LlmRequest, LlmTask
 from engine.llm.routes import ROUTES
-from engine.telemetry.redaction import MAX_CHARACTERS, redact
+from engine.telemetry.redaction import MAX_CHARACTERS, redact_export
 
 MAX_PROMPT_CHARACTERS = 40_000
 """Maximum length of a prompt, which is about 10,000 tokens."""
@@ -122,7 +122,7 @@ def build_prompt(
 def sanitize_text(text: str) -> str:
     """Remove secrets and invisible characters from untrusted text."""
     parts = (text[at : at + MAX_CHARACTERS] for at in range(0, len(text), MAX_CHARACTERS))
-    return _CONTROL.sub(" ", "".join(map(redact, parts)))
+    return _CONTROL.sub(" ", "".join(map(redact_export, parts)))
 
 
 def format_quote(quote: ExternalQuote) -> str:

@@ -14,6 +14,7 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.process.scheduler import next_tick
+from engine.core.redacted_fields import redact_fields
 from engine.notify.channel import PERMANENT_ERROR_RETRY_S, Channel, DeliveryError, Notification
 from engine.notify.delivery import (
     DeliveredState,
@@ -187,7 +188,7 @@ class Sender:
         self._journal.intend(self.name, due.slot, intent)
         letter = Notification(
             due.act,
-            due.message,
+            redact_fields(due.message),
             f"{due.slot.replace('/', '-')}-{intent.number}",
             repeats=maybe and (repeats or due.act is DeliveryAction.OPEN),
             receipt=self._receipt(due, told),

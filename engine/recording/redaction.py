@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from engine.core.types import PlanProposed, PlanRequested
 from engine.recording.file import IncidentRecording, RecordedInput
 from engine.remediation.resources.bindings import Binding
-from engine.telemetry.redaction import redact
+from engine.telemetry.redaction import redact_export
 
 REMOVED = "<removed>"
 _FREE_TEXT = frozenset({"text", "person", "author", "title", "why", "stack", "diff"})
@@ -51,7 +51,7 @@ def redacted(recording: IncidentRecording) -> IncidentRecording:
     def edit(field: str, text: str) -> str:
         if field in _FREE_TEXT and text:
             return "" if field in ("stack", "diff") else REMOVED
-        return _ADDRESS.sub(placeholder, _LOGIN.sub(REMOVED, redact(text)))
+        return _ADDRESS.sub(placeholder, _LOGIN.sub(REMOVED, redact_export(text)))
 
     bindings = _without_arguments(msgspec.to_builtins(recording.resources))
     resources = msgspec.convert(bindings, dict[str, Binding])

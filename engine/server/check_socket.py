@@ -14,11 +14,13 @@ import msgspec
 from engine.checks.model import CheckReport
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
+from engine.checks.tracking import is_fix_target
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import current_scheduler
 from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
+from engine.core.redacted_fields import FieldRedactor
 from engine.remediation.resources.bindings import on_this_machine
 from engine.telemetry.samples import ChecksObservation, Observation
 from engine.telemetry.source_register import SourceRegister
@@ -51,6 +53,7 @@ def has_machine_checks(settings: EngineSettings, paths: DataPaths) -> bool:
 def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncContextManager[None]:
     """Send the reports of ``scheduler`` to every client of the socket ``path``."""
     clients: set[asyncio.Event] = set()
+    redactor = FieldRedactor(is_fix_target)
 
     def wake_clients() -> None:
         for changed in clients:
@@ -58,7 +61,7 @@ def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncCo
 
     async def send(writer: asyncio.StreamWriter, changed: asyncio.Event) -> None:
         while True:
-            writer.write(msgspec.json.encode(scheduler.report) + b"\n")
+            writer.write(msgspec.json.encode(redactor.redact(scheduler.report)) + b"\n")
             async with asyncio.timeout(CLIENT_TIMEOUT_S):
                 await writer.drain()
             await current_scheduler().wait(changed, REPORT_INTERVAL_S)

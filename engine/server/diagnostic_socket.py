@@ -21,6 +21,7 @@ from engine.config.loader import settings_of
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.socket_file import call_socket, serve_socket
+from engine.core.redacted_fields import redact_fields
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.stream.queries import (
     Diagnostics,
@@ -90,7 +91,7 @@ class MachineReader:
             with suppress(OSError, EOFError, asyncio.LimitOverrunError):
                 async with asyncio.timeout(TIMEOUT_S):
                     reply = await self._reply(await reader.readuntil())
-                    writer.write(msgspec.json.encode(reply) + b"\n")
+                    writer.write(msgspec.json.encode(redact_fields(reply)) + b"\n")
                     await writer.drain()
         finally:
             self._waiting -= 1

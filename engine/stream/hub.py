@@ -20,6 +20,7 @@ from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.access import AccessScope, Grant, ListenConfig
 from engine.core.net.token import load_or_create_token
 from engine.core.paths import DataPaths
+from engine.core.redacted_fields import FieldRedactor, redact_fields
 from engine.stream.admission import UNAUTHORISED, Admission
 from engine.stream.client import ConnectedClient
 from engine.stream.fanout import FanOut, StreamCounters
@@ -101,6 +102,7 @@ class Hub:
         self._replies = Replies(on_command)
         self._listen = listen or ListenConfig()
         self._constitution = constitution
+        self._redactor = FieldRedactor()
         self._publication = Publication(epoch)
         self.counters = StreamCounters()
         self._fan_out = FanOut(self._publication, self.counters)
@@ -144,12 +146,12 @@ class Hub:
     def publish(self, state: ScreenState) -> None:
         """Publish ``state`` to all clients. Each gets only the newest state, at its own rate."""
         self._admission.published_s = time.monotonic()
-        self._publication.offer(state)
+        self._publication.offer(self._redactor.redact(state))
         self._fan_out.wake()
 
     def tell(self, events: Iterable[LaneEvent]) -> None:
         """Publish timeline, ledger or trace events to the clients that subscribed to their kind."""
-        self._publication.happened(events)
+        self._publication.happened(map(redact_fields, events))
         self._fan_out.wake()
 
     @asynccontextmanager

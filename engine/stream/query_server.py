@@ -9,6 +9,7 @@ import structlog
 
 from engine.core.io.standard_keys import with_standard_keys
 from engine.core.net.access import AccessScope
+from engine.core.redacted_fields import redact_fields
 from engine.stream.client import ConnectedClient
 from engine.stream.pace import TokenBucket
 from engine.stream.queries import (
@@ -109,7 +110,7 @@ class QueryServer:
                 answer = await answer_query(self._source, query)
         except TimeoutError:
             raise QueryFailed(f"the query took more than {QUERY_TIMEOUT_S:.0f} s") from None
-        result = msgspec.json.encode(with_standard_keys(answer))
+        result = msgspec.json.encode(with_standard_keys(redact_fields(answer)))
         if len(result) > MAX_ANSWER_BYTES:
             raise QueryFailed(
                 f"the answer has {len(result)} bytes; the limit is {MAX_ANSWER_BYTES}; ask for less"
@@ -118,4 +119,4 @@ class QueryServer:
 
 
 def _send(client: ConnectedClient, answer: QueryAnswer) -> None:
-    client.peer.say(encode_message(answer), text=True)
+    client.peer.say(encode_message(redact_fields(answer)), text=True)

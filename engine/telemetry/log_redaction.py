@@ -9,18 +9,15 @@ import ipaddress
 import re
 import unicodedata
 
+from engine.core.random_keys import mask_random
 from engine.core.secret_forms import mask_credentials
 from engine.telemetry.redaction import MAX_CHARACTERS, redact
 
 __all__ = ["printable", "redact_configuration", "redact_example"]
 
 SECRET, VALUE, ADDRESS = "<secret>", "<value>", "<ip>"
-MIN_RANDOM_LENGTH = 20
-MIN_HEX_KEY_LENGTH = 32
 MAX_PLAIN_VALUE = 64
 """Maximum length, with punctuation, of a harmless value such as ``"none"``."""
-MIN_WORD_SHARE = 0.6
-"""Minimum share of word letters in an identifier. Random base64 has about a quarter."""
 FIRST_CLIENT_PORT = 32_768
 """Start of Linux's default range of ephemeral ports."""
 
@@ -172,8 +169,6 @@ _BEFORE_SERVER = re.compile(
 )
 _BEFORE_CLIENT = re.compile(r"(?i)(?:client|remote|peer|from|for|src|source|ip|addr)\w*\W{1,4}\Z")
 _BEFORE_VERSION = re.compile(r"(?i)(?:[a-z]-|version[=: ]{1,2}|(?-i:[A-Z][a-z]+/))\Z")
-_RANDOM = re.compile(rf"[A-Za-z0-9+/_-]{{{MIN_RANDOM_LENGTH},}}={{0,2}}")
-_WORD = re.compile(r"[A-Z]?(?=[a-z]{0,3}[aeiouy])[a-z]{3,}|[A-Z][aeiou][a-z]|Http")
 
 
 def printable(text: str) -> str:
@@ -198,14 +193,14 @@ def redact_example(text: str) -> str:
     text = _COLON_BEFORE_PORT.sub("\\1\0", text)
     text = _without_sql_literals(_ASSIGNED.sub(_without_value, text))
     text = redact(text).replace("\0", ":")
-    return _RANDOM.sub(_without_random, _IP.sub(_without_client, text))
+    return mask_random(_IP.sub(_without_client, text))
 
 
 def redact_configuration(line: str) -> str:
     """Return a line of a configuration file without credentials of a known form. Addresses stay."""
     for pattern, replacement in _RULES:
         line = pattern.sub(replacement, line[:MAX_CHARACTERS])
-    return _RANDOM.sub(_without_random, redact(line))
+    return mask_random(redact(line))
 
 
 def _without_value(match: re.Match[str]) -> str:
@@ -276,35 +271,3 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
         return ipaddress.ip_address(text)
     except ValueError:
         return None
-
-
-def _without_random(match: re.Match[str]) -> str:
-    """Mask random-looking text that may be a secret, even without a label such as ``token=``.
-
-    In a path, only the random-looking segments are masked.
-    """
-    text = match[0]
-    if _is_mixed_case_noise(text):
-        return SECRET
-    return re.sub(
-        r"[^/]+", lambda it: SECRET if _is_mixed_case_noise(it[0]) else _without_keys(it[0]), text
-    )
-
-
-def _without_keys(text: str) -> str:
-    return re.sub(r"[A-Za-z0-9]+", lambda it: SECRET if _is_key(it[0]) else it[0], text)
-
-
-def _is_key(text: str) -> bool:
-    if re.fullmatch(r"[0-9a-fA-F]+", text):
-        return len(text) >= MIN_HEX_KEY_LENGTH
-    has_scattered_digits = len(re.findall(r"\d+", text)) >= 3
-    return (len(text) >= MIN_RANDOM_LENGTH and has_scattered_digits) or _is_mixed_case_noise(text)
-
-
-def _is_mixed_case_noise(text: str) -> bool:
-    letters = sum(map(str.isalpha, text))
-    changes = len(re.findall(r"[a-z][A-Z\d]|\d[A-Za-z]|[A-Z]\d", text))
-    if len(text) < MIN_RANDOM_LENGTH or text.islower() or text.isupper() or changes < 4:
-        return False
-    return sum(map(len, _WORD.findall(text))) < MIN_WORD_SHARE * letters

@@ -9,34 +9,12 @@ False positives and false negatives are measured in ``tests/unit/telemetry/test_
 import re
 from collections.abc import Callable
 
-from engine.core.secret_forms import mask_credentials
+from engine.core.redaction import redact_output
+from engine.core.secret_forms import mask_credentials, mask_token_formats
 
 MAX_CHARACTERS = 16_384
 """Text is truncated to this length before redaction."""
 
-_PEM = re.compile(
-    r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL
-)
-_WEB_TOKEN = re.compile(r"(?<![\w-])(?P<head>[\w-]{11,}+)\.[\w-]{8,}+(?:\.[\w-]*+)?")
-"""A token that may contain a JSON Web Token (RFC 7519).
-
-Searching for the ``eyJ`` prefix directly would rescan the line from every occurrence.
-"""
-_WEB_TOKEN_BEGINS = re.compile(r"\beyJ(?=[\w-]{8})")
-_TOKENS = re.compile(
-    r"\b(?:"
-    r"(?:AKIA|ASIA|AGPA|AIDA|AROA)[A-Z0-9]{16}"  # AWS key ids
-    r"|gh[pousr]_[A-Za-z0-9]{20,}|github_pat_\w{20,}"
-    r"|glpat-[\w-]{16,}"
-    r"|xox[abeprs]-[\w-]{10,}"
-    r"|(?:sk|pk|rk)_(?:live|test)_[A-Za-z0-9]{10,}"
-    r"|sk-(?:[a-z]+-)?[A-Za-z0-9_-]{20,}"
-    r"|AIza[\w-]{30,}"
-    r"|ya29\.[\w-]{20,}"
-    r"|npm_[A-Za-z0-9]{30,}"
-    r"|SG\.[\w-]{16,}\.[\w-]{16,}"
-    r")"
-)
 _NAMED = re.compile(
     r"""(?ix)
     (?P<name> (?:["']|\b|_) (?:pass(?:word|wd|phrase)?|pwd|secret(?:[_-]?(?:access)?[_-]?key)?|api[_-]?key
@@ -83,12 +61,7 @@ _FLAGS = re.compile(r"(?i)\A(?:<[a-z]+>|\*+|\d{1,3}|[a-z]{1,3})\Z")
 
 def redact(text: str) -> str:
     """Return ``text`` with each secret or personal value replaced by a placeholder like ``<secret>``."""
-    text = text[:MAX_CHARACTERS]
-    if "PRIVATE KEY" in text:
-        text = _PEM.sub("<secret>", text)
-    if "eyJ" in text:
-        text = _WEB_TOKEN.sub(_without_web_token, text)
-    text = _TOKENS.sub("<secret>", text)
+    text = mask_token_formats(text[:MAX_CHARACTERS])
     if "://" in text:
         text = _URL_PASSWORD.sub(r"\g<head>:<secret>@", text)
     lower = text.lower()
@@ -106,9 +79,9 @@ def redact(text: str) -> str:
     return _PHONE.sub("<phone>", text) if "+" in text else text
 
 
-def _without_web_token(match: re.Match[str]) -> str:
-    begins = _WEB_TOKEN_BEGINS.search(match["head"])
-    return match[0] if begins is None else f"{match['head'][: begins.start()]}<secret>"
+def redact_export(text: str) -> str:
+    """Return output for a third party, such as a model, which also gets no personal data."""
+    return redact_output(redact(text))
 
 
 def _named(match: re.Match[str]) -> str:

@@ -11,6 +11,7 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
+from engine.core.random_keys import replace_random_words
 from engine.telemetry.redaction import redact
 from engine.telemetry.severity import looks_like_failure
 from engine.telemetry.structured import structured_message
@@ -119,6 +120,8 @@ def _mask_cached(line: str) -> str:
     if '"' in line or "'" in line:
         line = _QUOTED.sub("<text>", line)
     for pattern, placeholder, needed in _TYPES:
+        if placeholder == "<path>":  # This pattern and the later ones would cut a key in pieces.
+            line = replace_random_words(line, "<value>")
         if needed in line:
             line = pattern.sub(placeholder, line)
     return line

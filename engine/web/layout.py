@@ -7,6 +7,7 @@ from datetime import datetime, tzinfo
 from html import escape
 from urllib.parse import quote
 
+from engine.core.redaction import redact_output
 from engine.notify.message import to_plain_line
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.state import Health
@@ -42,20 +43,22 @@ _HEALTH_LABELS = {
 
 def text(untrusted: str) -> str:
     """Escape a text for HTML and isolate its writing direction from the surrounding text."""
-    shown = to_plain_line(untrusted, MAX_TEXT_CHARACTERS).replace(" %", "\N{NO-BREAK SPACE}%")
+    shown = to_plain_line(redact_output(untrusted), MAX_TEXT_CHARACTERS).replace(
+        " %", "\N{NO-BREAK SPACE}%"
+    )
     return f"<bdi>{escape(shown)}</bdi>"
 
 
 def attribute(untrusted: str) -> str:
     """Escape a text for a quoted attribute or for an element that cannot contain markup."""
-    return escape(to_plain_line(untrusted, MAX_TEXT_CHARACTERS))
+    return escape(to_plain_line(redact_output(untrusted), MAX_TEXT_CHARACTERS))
 
 
 def verbatim(untrusted: str) -> str:
     """Escape a text for HTML, keeping its spaces and lines and spelling out invisible characters."""
     shown = "".join(
         it if it.isprintable() or it in "\n\t" else it.encode("unicode_escape").decode()
-        for it in untrusted[:MAX_CODE_CHARACTERS]
+        for it in redact_output(untrusted)[:MAX_CODE_CHARACTERS]
     )
     return escape(shown) + (" … (cut off)" if len(untrusted) > MAX_CODE_CHARACTERS else "")
 

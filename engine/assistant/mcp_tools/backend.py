@@ -37,7 +37,7 @@ from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
 from engine.incidents.state_history import read_between
 from engine.llm.mcp.server import StructuredToolResult
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter
-from engine.telemetry.redaction import redact
+from engine.telemetry.redaction import redact_export
 
 S = TypeVar("S", bound=msgspec.Struct)
 LIVE_MS = 15_000
@@ -194,7 +194,7 @@ def _known_service(past: IncidentHistory, name: str) -> str:
 
 def _sanitize_lines(lines: Sequence[str]) -> str:
     """Join lines after removing secrets and terminal control sequences."""
-    return "\n".join(plain(redact(line)) for line in lines)
+    return "\n".join(plain(redact_export(line)) for line in lines)
 
 
 def _sanitize_struct(values: S) -> S:
@@ -206,7 +206,7 @@ def _sanitize_struct(values: S) -> S:
 def _sanitize_value(found: object) -> object:
     match found:
         case str():
-            return "\n".join(plain(redact(line)) for line in found.splitlines())
+            return "\n".join(plain(redact_export(line)) for line in found.splitlines())
         case dict():
             return {key: _sanitize_value(it) for key, it in found.items()}
         case list() | tuple():

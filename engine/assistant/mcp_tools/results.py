@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from engine.checks.traffic.saturation import RULE_PREFIX
+from engine.core.redacted_fields import redact_fields
 from engine.incidents.postmortem.escaping import plain
 from engine.llm.toolbox import ToolResult
 from engine.stream.queries import Diagnostics
 from engine.telemetry.log_redaction import ADDRESS
-from engine.telemetry.redaction import redact
+from engine.telemetry.redaction import redact_export
 
 MAX_CHARACTERS = 12_000
 """Maximum size of an investigation tool's text, about 4,000 tokens."""
@@ -68,7 +69,7 @@ def tool_result(
     lines = [f"[{result_id}] {UNTRUSTED}", *kept, *(f"{MISSING} {it}" for it in missing)]
     if data is not None:
         shown = {key: it if log_lines else _data_without_log_lines(it) for key, it in data.items()}
-        data = {**shown, ID_FIELD: result_id}
+        data = {**redact_fields(shown), ID_FIELD: result_id}
     return ToolResult(result_id, "\n".join(lines), data)
 
 
@@ -86,7 +87,7 @@ def with_id_field(schema: dict[str, Any]) -> dict[str, Any]:
 
 def _clean(line: str, *, log_lines: bool, max_chars: int = MAX_LINE_CHARS) -> str:
     # Redaction comes before the cut, because it would not recognize half of a secret.
-    text = plain(redact(line if log_lines else without_log_lines(line)))
+    text = plain(redact_export(line if log_lines else without_log_lines(line)))
     text = _FLOODING_CLIENT.sub(rf"\1{ADDRESS}", text)
     text = _FLOOD_RULE.sub(r"\1<withheld>", text)
     return f"{text[:max_chars]}…" if len(text) > max_chars else text

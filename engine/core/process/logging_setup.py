@@ -11,6 +11,8 @@ from typing import TextIO, cast
 import structlog
 from structlog.typing import EventDict, Processor
 
+from engine.core.redaction import redact_output
+
 _file: ContextVar[TextIO | None] = ContextVar("_file", default=None)
 """This task's log file, or None for stderr. Instances that share one process each have their own."""
 _plain_text: ContextVar[bool] = ContextVar("_plain_text", default=False)
@@ -65,7 +67,7 @@ class _BestEffortLogFile:
 
     def write(self, text: str) -> int:
         with suppress(OSError):
-            (_file.get() or sys.stderr).write(text)
+            (_file.get() or sys.stderr).write(redact_output(text))
         return len(text)
 
     def flush(self) -> None:

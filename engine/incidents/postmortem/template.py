@@ -8,6 +8,7 @@ from functools import partial
 from string import Template
 
 from engine.core.codec import Malformed
+from engine.core.redacted_fields import redact_fields
 from engine.incidents.postmortem import as_html, as_markdown, as_text
 from engine.incidents.postmortem.blocks import Block
 from engine.incidents.postmortem.escaping import escape_markdown, plain
@@ -178,7 +179,7 @@ def render_postmortem(
         Malformed: ``template`` has an unknown placeholder or a stray dollar sign.
     """
     standard, text, render = _WRITERS[form]
-    sections = PostmortemSections(told, zone)
+    sections = PostmortemSections(redact_fields(told), zone)
     values = {name: text(words) for name, words in sections.texts().items()}
     if form is DocumentFormat.TEXT:
         render = partial(as_text.render, width=width)

@@ -6,7 +6,7 @@ from engine.core.installation import COMMAND
 from engine.notify.ask_subprocess import AskOutput, AskStatement
 from engine.notify.channels.slack import MAX_TEXT, escape
 from engine.notify.message import to_plain_line
-from engine.telemetry.redaction import redact
+from engine.telemetry.redaction import redact_export
 
 MAX_STATEMENT_CHARACTERS = 600
 """Maximum length of one statement."""
@@ -98,4 +98,4 @@ def _text(text: str, **style: bool) -> Element:
 
 
 def _safe(text: str) -> str:
-    return to_plain_line(redact(text), MAX_STATEMENT_CHARACTERS)
+    return to_plain_line(redact_export(text), MAX_STATEMENT_CHARACTERS)

@@ -11,6 +11,7 @@ import msgspec
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import MAX_REQUEST_AGE_MS, node_key
 from engine.core.codec import Malformed, decode, encode
+from engine.core.redacted_fields import redact_fields
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, Signed
 from engine.stream.queries import (
@@ -118,6 +119,7 @@ def pack(result: LogPage | Diagnostics) -> bytes:
     Raises:
         QueryFailed: Even a single line does not fit.
     """
+    result = redact_fields(result)
     while True:
         data = msgspec.json.encode(result)
         packed = zlib.compress(data)

@@ -20,7 +20,6 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io import bounded_json
-from engine.core.net.url_passwords import mask_url_passwords
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
 from engine.stream.state import PROBE_SOURCE
@@ -30,7 +29,6 @@ from engine.telemetry.adapters.prometheus_api import headers_of, read_limited_bo
 from engine.telemetry.adapters.prometheus_settings import ProbeSource
 from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.probe_schedule import REQUEST_TIMEOUT_MS, RequestOutcome, RotationSlot
-from engine.telemetry.redaction import redact
 from engine.telemetry.samples import (
     USERS,
     HealthCheckResult,
@@ -193,7 +191,7 @@ class SyntheticProbe:
         self._source.fail(warning)
         if not self._is_warned:
             self._is_warned = True
-            log.warning("probe_incomplete", why=redact(mask_url_passwords(warning)))
+            log.warning("probe_incomplete", why=warning)
 
     def _count(
         self, count: int, bad: int, took_ms: int, at_ms: int, why: str, reason: str = ""
