@@ -75,7 +75,9 @@ class Reload:
         user = next(filter(None, map(process_user, pids or self._target.pids)), None)
         if user is None:
             raise ActionRefusedError(f"{self._target.name} is not running")
-        return await asyncio.to_thread(passes_test, command, user, self.files.validated, TIMEOUT_S)
+        return await asyncio.to_thread(
+            passes_test, command, user, self.files.validated, TIMEOUT_S, self._unit
+        )
 
     def _signalled(self) -> list[_ServerProcess]:
         """Return the main server process of each replica."""

@@ -194,7 +194,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                     *self._parts(action, action.restored),
                 )
                 await _to_end(apply_steps, journal.steps)
-                await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S)
+                binding = self._bindings.get(action.service)
+                await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S, binding)
                 journal.enter(Phase.ACTIVATING)
             failure = await self._activate(action, changes, context)
         except ActionRefusedError as error:
