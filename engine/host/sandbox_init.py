@@ -109,8 +109,8 @@ def _enter_view() -> list[str]:
         (device := _VIEW / "dev" / name).touch()
         _mount(f"/proc/self/fd/{descriptor}", device, _BIND)
         _mount("none", device, _BIND | _REMOUNT | _READ_ONLY)
-    for name, number in (("fd", ""), ("stdin", "0"), ("stdout", "1"), ("stderr", "2")):
-        (_VIEW / "dev" / name).symlink_to(f"/proc/self/fd/{number}")
+    for name, entry in (("fd", ""), ("stdin", "0"), ("stdout", "1"), ("stderr", "2")):
+        (_VIEW / "dev" / name).symlink_to(f"/proc/self/fd/{entry}")
     (_VIEW / "dev/shm").mkdir()
     (_VIEW / "dev/shm").chmod(0o1777)
     _mount("proc", _VIEW / "proc", _NO_SUID | _NO_DEVICES)

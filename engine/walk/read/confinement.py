@@ -65,7 +65,7 @@ def cgroup_cause(service: WalkedService) -> Cause | None:
     if frozen and all(frozen):
         files = list(dict.fromkeys(it for own in frozen for it in own))
         summary = f"The processes of {name} are frozen by the cgroup {Path(files[0]).parent.name}."
-        command = " && ".join(dict.fromkeys(_thaw_command(it, service) for it in files))
+        command = " && ".join(dict.fromkeys(_unfreeze_command(it, service) for it in files))
         return Cause(True, subject, summary, command, (name,), True, is_repair=True)
     for pid in service.pids[:1]:
         directory = cgroups.cgroup_of(pid, "memory")
@@ -79,7 +79,7 @@ def cgroup_cause(service: WalkedService) -> Cause | None:
     return None
 
 
-def _thaw_command(file: str, service: WalkedService) -> str:
+def _unfreeze_command(file: str, service: WalkedService) -> str:
     """Use the manager that has frozen a cgroup, because it would otherwise keep the wrong state."""
     group = Path(file).parent.name
     if service.containers and not group.endswith(".slice"):

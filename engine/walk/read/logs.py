@@ -191,9 +191,10 @@ class ServiceLogs:
             self._failures[source] = f"{source} cannot be read ({error.strerror or error})"
 
     def _journal(self, matches: Sequence[str], limit: int = MAX_LINES) -> list[_Entry]:
+        found: list[_Entry] = []
         with self._noting(_JOURNAL):
-            return read_journal(matches, limit)
-        return []
+            found += read_journal(matches, limit)
+        return found
 
     @cached_property
     def _open_files(self) -> dict[str, dict[tuple[int, int], str]]:
@@ -211,9 +212,10 @@ class ServiceLogs:
         """Read a log. A process can make its descriptor lead to a file that it may not read."""
         opened = (at for own in self._open_files.values() for at, it in own.items() if it == path)
         identity = next(opened, None) if _DESCRIPTOR.fullmatch(path) else None
+        found: list[str] = []
         with self._noting(path):
-            return _read_lines(path, start, identity)
-        return []
+            found += _read_lines(path, start, identity)
+        return found
 
     def _files(self, service: WalkedService) -> list[str]:
         found = dict(self._open_files[service.name])
