@@ -232,7 +232,7 @@ class ServiceLogs:
             found = {
                 (at.st_dev, at.st_ino): it
                 for it in _usual_logs(service.name)
-                if (at := _status(it))
+                if (at := _status(it)) and stat.S_ISREG(at.st_mode)
             }
         return list(found.values())[:MAX_FILES]
 
