@@ -223,8 +223,11 @@ class Inquiry:
     def _errors(self, name: str, proxy: str) -> tuple[list[LoggedError], list[LoggedError]]:
         """Return the errors that a service logged during the failure, and its other recent ones."""
         symptom = self._symptom
+        # The proxy's log mixes its sites, and relays only the errors of the services that run scripts.
+        runners = [it.name for it in self._services.values() if it.directories]
+        is_relayed = bool(proxy) and (name in runners or not runners)
         relayed = (it for it in self._system.recent_lines(proxy) if RELAYED.search(it.text))
-        recent = (*self._system.recent_lines(name), *(relayed if proxy else ()))
+        recent = (*self._system.recent_lines(name), *(relayed if is_relayed else ()))
         lines = [
             *symptom.lines.get(name, ()),
             *filter(RELAYED.search, symptom.lines.get(proxy, ())),

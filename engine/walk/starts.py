@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from engine.checks.model import CheckedObject
 from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
 from engine.walk.mentions import CONFINEMENT, MentionTests
-from engine.walk.model import Cause, Step, StepResult, System, WalkedService, not_checked
+from engine.walk.model import NEW_S, Cause, Step, StepResult, System, WalkedService, not_checked
 from engine.walk.paths import path_cause, with_repair
 from engine.walk.relevance import is_reported, lines_after, rival_of, was_survived
-from engine.walk.suspects import blamed_file, suspected, unproven_cause
+from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ERRORS = 6
 _NOT_IMITATED = "the test lacks the network, the credentials and the confinement of the service"
@@ -138,7 +138,15 @@ class StartTests:
         if is_test and error is not None and source is not None:
             file = f"{source.path} ({source.attributes})"
             summary = f"{name} cannot start, because {file} is invalid: {quoted(error)}."
-            return Cause(True, CheckedObject("path", source.path), summary, command, (name,), True)
+            # A file also becomes invalid if a module or a definition that it needs has gone.
+            changed = self._system.changed_files(name)
+            newer = [
+                it for it in changed if it.is_missing and it.age_s < min(NEW_S, source.age_s - 5)
+            ]
+            summary = f"{summary} {newest_changes(name, newer)}".rstrip()
+            return Cause(
+                not newer, CheckedObject("path", source.path), summary, command, (name,), True
+            )
         if cause is not None and cause.object.kind == CONFINEMENT:
             return cause
         is_unread = bool(self._system.unread_logs(name))

@@ -76,7 +76,9 @@ def run_configuration_test(unit: Mapping[str, str]) -> ConfigurationTest | None:
         return ConfigurationTest(obstacle=error.strerror or str(error))
     if not result.returncode:
         return ConfigurationTest()
-    return ConfigurationTest(result.output.splitlines() or [f"exit code {result.returncode}"])
+    if not result.output.strip():
+        return ConfigurationTest(obstacle=f"it ended with code {result.returncode} and no message")
+    return ConfigurationTest(result.output.strip().splitlines())
 
 
 def start_repair(name: str, unit: Mapping[str, str], socket: str) -> Repair:

@@ -127,6 +127,18 @@ def test_a_file_that_only_another_request_needed_is_not_confirmed(host):
     assert (cause.is_confirmed, cause.object.name) == (False, str(page))
 
 
+def test_an_error_that_the_proxy_relays_is_not_another_applications(host):
+    (page := host.directory / "skin.php").touch(0o600)
+    host.log.write_text(f'[error] FastCGI sent in stderr: "include({page}): Permission denied"\n')
+    services = {
+        "proxy": WalkedService(name="proxy", pids=(host.pid,), log_files=(str(host.log),)),
+        "pool": WalkedService(name="pool", pids=(host.pid,), directories=(str(host.directory),)),
+        "api": WalkedService(name="api", pids=(host.pid,)),
+    }
+    inquiry = Inquiry(services, LocalSystem(services, 60), Symptom(is_failing=False))
+    assert [it for it in ("pool", "api") if inquiry.ask(it, proxy="proxy")] == ["pool"]
+
+
 def audit(host, record):
     (host.directory / "audit").write_text(f"type=AVC msg=audit({time.time():.3f}:7): {record}\n")
 
