@@ -111,3 +111,11 @@ def test_status_is_unknown_without_an_engine(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(engine_state, "TIMEOUT_S", 0.0)
     assert status.run(argparse.Namespace(run_dir=tmp_path, connect="", json=True)) == 3
     assert "not running" in json.loads(capsys.readouterr().out)["error"]
+
+
+def test_a_site_whose_visitors_fail_is_not_counted_as_up():
+    found = report(3)
+    first, second, *rest = found.sites
+    sites = (replace(first, is_degraded=True), replace(second, is_doubted=True), *rest)
+    summary = next(status_lines(shown(replace(found, sites=sites))))
+    assert f"Sites: 1 degraded, 1 unknown, {len(rest)} up." in summary
