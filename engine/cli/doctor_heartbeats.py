@@ -9,6 +9,7 @@ from engine.checks.synthetic.heartbeats import ping_finding, ping_path
 from engine.checks.synthetic.read.heartbeats import SECRET_FILE, load_pings
 from engine.checks.wording import duration
 from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.redacted_output import reveal
 from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.net.token import read_token
@@ -35,7 +36,8 @@ def examine_heartbeats(root: Path) -> Iterator[DoctorFinding]:
     host = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}.get(host, host)  # noqa: S104
     states, now_ms = load_pings(state_dir).jobs, time.time_ns() // 1_000_000
     for job in jobs:
-        url, state = f"http://{host}:{port}{ping_path(secret, job.name)}", states.get(job.name)
+        url = reveal(f"http://{host}:{port}{ping_path(secret, job.name)}")
+        state = states.get(job.name)
         if state is None or not (state.succeeded_ms or state.failure):
             fix = f"end the job with: curl -fsS -m 10 --retry 3 {url}/$?"
             yield DoctorFinding(

@@ -1,5 +1,6 @@
 import os
 import socket
+import sys
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from engine.checks.synthetic.heartbeats import ping_path
 from engine.checks.synthetic.read.heartbeats import SECRET_FILE, JobFileCollector, PingCollector
 from engine.checks.synthetic.settings import HeartbeatConfig
 from engine.cli.doctor_heartbeats import examine_heartbeats
+from engine.cli.redacted_output import redacted_output
 from engine.core.paths import DataPaths
 from tests.until import wait_until
 
@@ -104,13 +106,15 @@ def test_a_port_in_use_is_reported(receiver):
         second.collect(CheckContext(now_ms=0))
 
 
-def test_doctor_shows_the_url(receiver, tmp_path):
+def test_doctor_shows_the_url(receiver, tmp_path, capsys):
     DataPaths(tmp_path).settings.write_text(
         f'service = [{{name = "web"}}]\n[checks]\nheartbeat_listen = "{receiver.address}"\n'
         'heartbeat = [{name = "backup", period = "1h"}]'
     )
-    (finding,) = examine_heartbeats(tmp_path)
-    assert f"http://{receiver.address}{receiver.path}" in finding.detail
+    with redacted_output("engine.cli.doctor"):
+        (finding,) = examine_heartbeats(tmp_path)
+        sys.stdout.write(finding.detail)
+    assert f"http://{receiver.address}{receiver.path}" in capsys.readouterr().out
 
 
 def test_the_newest_file_that_is_not_empty_counts(tmp_path):
