@@ -167,7 +167,6 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
         agreed is not None
         and isinstance(agreed.record, ChangeObserved)
         and _is_justified(blamed, view)
-        and not turns_clients_away(blamed, view.window, view.now_ms)
         and not _has_migration(blamed.service, [agreed.record], view)
         and (
             view.machine.law.catalogue.fold >= RISKS_FORMAT

@@ -6,7 +6,9 @@ from msgspec.structs import replace
 
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
+from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView
+from engine.changes.undo_risks import REFUSED_REQUESTS
 from engine.consensus.cluster.approval_reasons import (
     ALWAYS_ASKS,
     BLAMED_BY_ELIMINATION,
@@ -21,10 +23,12 @@ from engine.core.types import (
     RemediationPlan,
     RestartReplica,
     RestartService,
+    RollBack,
     ServiceName,
     SignalKind,
 )
 from engine.diagnosis.timing import SETTLE_MS
+from engine.symptoms.change_suspects import judged_release
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
@@ -108,6 +112,11 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     if any(it.is_futile for it in doubts) and not guarded.is_guarded(plan):
         return None
     reasons = {it.reason for it in doubts}
+    releases = (
+        judged_release(window, it.service) for it in plan.actions if isinstance(it, RollBack)
+    )
+    if any(it and turns_clients_away(it, window, view.now_ms) for it in releases):
+        reasons.add(REFUSED_REQUESTS)
     only_revives = all(
         isinstance(it, RestartService | RestartReplica)
         and _is_down(it.service, window, view.now_ms)

@@ -19,7 +19,11 @@ from engine.host.users import ACL_ATTRIBUTE, User, process_user
 MAX_PROCESSES = 32
 """For each replica. Further workers have the same users."""
 _CODE_SUFFIXES = (".py", ".php", ".js", ".rb", ".exs", ".lua", ".htaccess")
-_SETTINGS_PATH = re.compile(r"^/etc/|(?:conf|settings|application|\.ini|\.cfg|\.cnf|file$)[^/]*$")
+_SETTINGS_PATH = re.compile(
+    r"^/etc/|(?:conf|settings|\bapp(?:lication)?\b|wsgi|\.cfg|\.cnf|file$)[^/]*$"
+)
+_SERIALIZED_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".xml")
+"""The formats in which programs save their state."""
 
 
 class ServiceWriters:
@@ -41,7 +45,8 @@ class ServiceWriters:
             return WriteAccess.NONE if self._main else earlier
         is_settings = is_variables or is_variables_file(path) or path.endswith(_CODE_SUFFIXES)
         # Root can write every file, so its permission shows no purpose.
-        is_settings |= not any(it.uid for it in writers) and bool(_SETTINGS_PATH.search(path))
+        may_be_state = any(it.uid for it in writers) and path.endswith(_SERIALIZED_SUFFIXES)
+        is_settings |= not may_be_state and bool(_SETTINGS_PATH.search(path))
         if is_settings and self._open_files.isdisjoint((path, file.real_path)):
             return max(WriteAccess.SETTINGS, WriteAccess.NONE if self._main else earlier)
         return WriteAccess.DATA

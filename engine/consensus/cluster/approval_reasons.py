@@ -1,6 +1,6 @@
 """The sentences for the ids in ``RemediationPlan.approval_reasons``. No I/O."""
 
-from engine.changes.undo_risks import DATA_STORE_VERSION, risk_reason
+from engine.changes.undo_risks import DATA_STORE_VERSION, REFUSED_REQUESTS, risk_reason
 
 ALWAYS_ASKS = "always-asks"
 BLAMED_BY_ELIMINATION = "blamed-by-elimination"
@@ -12,6 +12,7 @@ APPROVAL_REASONS = {
     BLAMED_BY_ELIMINATION: "the service shows no fault of its own and is only suspected by elimination",
     WAITS_FOR_PEER: "the service's workers are waiting for another server",
     DATA_STORE_VERSION: risk_reason(DATA_STORE_VERSION),
+    REFUSED_REQUESTS: risk_reason(REFUSED_REQUESTS),
     FAULT_RETURNED: "the service has failed again soon after its last fix",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""

@@ -127,6 +127,8 @@ def test_a_new_file_with_a_restriction_is_not_deleted_without_approval():
         (70, "/srv/stock.toml", (70, 0), 0o644, WriteAccess.DATA),
         (70, "/etc/config.yml", (0, 70), 0o664, WriteAccess.DATA),
         (70, "/srv/stock.toml", (0, 70), 0o644, WriteAccess.NONE),
+        (70, "/srv/wiki.conf", (70, 70), 0o600, WriteAccess.SETTINGS),
+        (70, "/srv/stock.ini", (70, 70), 0o600, WriteAccess.DATA),
         (70, "/srv/.env", (70, 70), 0o600, WriteAccess.SETTINGS),
         (0, "/srv/stock.toml", (0, 0), 0o644, WriteAccess.DATA),
         (0, "/srv/config.toml", (0, 0), 0o644, WriteAccess.SETTINGS),
