@@ -7,7 +7,7 @@ import pytest
 
 from engine.changes.observer import Part, WriteAccess
 from engine.changes.read.files import FileContent, FileReader
-from engine.changes.read.writers import ServiceWriters
+from engine.changes.read.host.writers import ServiceWriters
 from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
 from engine.core.types import ChangeKind
 from engine.host.users import User

@@ -50,7 +50,7 @@ from engine.changes.read.host.processes import (
 from engine.changes.read.host.programs import program_part
 from engine.changes.read.host.proxies import ProxyLaunch, ProxySearch, proxy_of
 from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.changes.read.writers import ServiceWriters, only_reads
+from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from engine.changes.observer import ContentFormat, Part, PartsReading, WriteAccess
 from engine.changes.read.files import FileReader, FileSignature, digest_text, signature_of
-from engine.changes.read.writers import ServiceWriters, only_reads
+from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.core.types import ChangeKind
 from engine.remediation.orchestrators.docker.config_rules import (
     BindMount,

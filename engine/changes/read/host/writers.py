@@ -20,7 +20,7 @@ MAX_PROCESSES = 32
 """For each replica. Further workers have the same users."""
 _CODE_SUFFIXES = (".py", ".php", ".js", ".rb", ".exs", ".lua", ".htaccess")
 _SETTINGS_PATH = re.compile(
-    r"^/etc/|(?:conf|settings|\bapp(?:lication)?\b|wsgi|\.cfg|\.cnf|file$)[^/]*$"
+    r"^/etc/|(?:conf|settings|\bapp\b|application|wsgi|\.cfg|\.cnf|file$)[^/]*$"
 )
 _SERIALIZED_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".xml")
 """The formats in which programs save their state."""
