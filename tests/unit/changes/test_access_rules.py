@@ -7,7 +7,7 @@ import pytest
 
 from engine.changes.observer import Part, WriteAccess
 from engine.changes.read.files import FileContent, FileReader
-from engine.changes.read.writers import ServiceWriters
+from engine.changes.read.host.writers import ServiceWriters
 from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
 from engine.core.types import ChangeKind
 from engine.host.users import User
@@ -127,6 +127,8 @@ def test_a_new_file_with_a_restriction_is_not_deleted_without_approval():
         (70, "/srv/stock.toml", (70, 0), 0o644, WriteAccess.DATA),
         (70, "/etc/config.yml", (0, 70), 0o664, WriteAccess.DATA),
         (70, "/srv/stock.toml", (0, 70), 0o644, WriteAccess.NONE),
+        (70, "/srv/wiki.conf", (70, 70), 0o600, WriteAccess.SETTINGS),
+        (70, "/srv/stock.ini", (70, 70), 0o600, WriteAccess.DATA),
         (70, "/srv/.env", (70, 70), 0o600, WriteAccess.SETTINGS),
         (0, "/srv/stock.toml", (0, 0), 0o644, WriteAccess.DATA),
         (0, "/srv/config.toml", (0, 0), 0o644, WriteAccess.SETTINGS),
