@@ -378,7 +378,12 @@ def _later_faults(
             onsets.append((name, now_ms - window.halted_for_ms(name, now_ms)))
         elif window.dead_for(name, now_ms, RECENT_DEATH_MS)[0]:
             onsets.append((name, _died_ms(window, name, now_ms)))
-    earlier = {name for name, at_ms in onsets if at_ms <= after_ms}
+    # A service that is being replaced counts as down only when its rollout has failed.
+    changes = [(it.service, it.started_ms) for it in suspected(window)]
+    for name, _ in onsets:
+        if (at_ms := suspected_release_ms(window, name, outage.onset_ms - LAG_MS)) is not None:
+            changes.append((name, at_ms))
+    earlier = {name for name, at_ms in (*onsets, *changes) if at_ms <= after_ms}
     return {name for name, _ in onsets} - earlier - outage.services - {incident.subject}
 
 
