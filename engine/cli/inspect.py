@@ -91,6 +91,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.cli.fleet_walk import find_fleet_walker
     from engine.config.loader import read_settings
     from engine.core.codec import Malformed
+    from engine.host.local import HOST
     from engine.server.inspection import inspect_machine
     from engine.telemetry.log_redaction import printable
     from engine.walk.printing import walk_lines
@@ -114,7 +115,13 @@ def run(args: argparse.Namespace) -> int:
     names = [it.name for it in found.services]
     status, now_ms = overall_status(found.report), found.report.at_ms
     if args.json:
-        added = to_builtins({"walks": found.walks, "host_changes": found.changes})
+        tests = [
+            {"test": it.name.lower(), "possible_effect": it.effect.name.lower(), "count": count}
+            for it, count in list(HOST.counts.items())
+        ]
+        added = to_builtins(
+            {"walks": found.walks, "host_changes": found.changes, "active_tests": tests}
+        )
         print(json.dumps(report_data(found.report, names) | added, indent=2))
     else:
         *findings, summary = report_lines(found.report, verbose=args.verbose)

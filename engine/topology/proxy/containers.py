@@ -3,7 +3,6 @@
 import errno
 import os
 import re
-import socket
 import time
 from pathlib import Path
 from typing import TypeVar
@@ -13,6 +12,8 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
+from engine.host.effects import ConnectionTest
+from engine.host.local import HOST, Endpoint
 from engine.topology.proxy.directives import Container
 from engine.topology.proxy.files import ConfigFiles
 
@@ -115,9 +116,8 @@ def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:
     """Send a GET request to the socket at ``path``, which must not be a link, and decode the response."""
     handle, data = os.open(path, os.O_PATH | os.O_NOFOLLOW), bytearray()
     try:
-        with socket.socket(socket.AF_UNIX) as link:
-            link.settimeout(TIMEOUT_S)
-            link.connect(f"/proc/self/fd/{handle}")
+        endpoint = Endpoint(path=f"/proc/self/fd/{handle}")
+        with HOST.connect(ConnectionTest.STATUS_SOCKET, endpoint, TIMEOUT_S) as link:
             link.sendall(f"GET {target} HTTP/1.0\r\nHost: docker\r\n\r\n".encode())
             while part := link.recv(1 << 16):
                 data += part

@@ -3,7 +3,6 @@
 import os
 import shlex
 import shutil
-import subprocess
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from itertools import islice
@@ -21,6 +20,8 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Service
 from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 from engine.host.processes import process_tree
 
 MAX_PROCESSES = 4
@@ -220,15 +221,10 @@ def _changed_ns(path: str) -> int:
 
 
 def _rpm(*arguments: str) -> list[list[str]]:
+    argv = [shutil.which("rpm") or "/usr/bin/rpm", *arguments]
     try:
-        done = subprocess.run(
-            [shutil.which("rpm") or "/usr/bin/rpm", *arguments],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=RPM_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.SubprocessError) as error:
+        done = HOST.run(ProgramTest.SYSTEM_QUERY, argv, RPM_TIMEOUT_S, variables=os.environ)
+    except OSError as error:
         raise CheckUnavailableError(f"rpm failed: {error}") from None
     return [
         it.split("\t") for it in done.stdout.decode(errors="replace").splitlines() if "\t" in it

@@ -6,7 +6,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.changes.machine.listings import iptables_chains, iptables_lines, nftables_lines
-from engine.host.as_user import SYSTEM_PATH, run_as
+from engine.host.as_user import SYSTEM_PATH
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 
 TOOL_TIMEOUT_S = 2.0
 
@@ -19,7 +21,12 @@ def program_output(pid: int, *argv: str) -> str | None:
     if _find_program(argv[0]):
         command = ["nsenter", "-n", "-t", str(pid), *argv] if pid else argv
         with suppress(OSError):
-            result = run_as(None, command, TOOL_TIMEOUT_S, variables={"PATH": _search_path()})
+            result = HOST.run(
+                ProgramTest.SYSTEM_QUERY,
+                command,
+                TOOL_TIMEOUT_S,
+                variables={"PATH": _search_path()},
+            )
             if result.returncode == 0:
                 return result.stdout.decode(errors="replace")
     return None

@@ -2,7 +2,6 @@
 
 import posixpath
 import re
-import socket
 import threading
 import time
 from collections.abc import Collection, Iterable
@@ -11,6 +10,7 @@ from pathlib import Path
 
 from engine.core.codec import Malformed
 from engine.core.net.host_names import is_address
+from engine.host.local import HOST
 from engine.host.processes import proc_text, status_numbers
 from engine.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.topology.proxy.files import ConfigFiles
@@ -114,6 +114,6 @@ class NameCache:
 
     def _look_up(self, name: str) -> None:
         with suppress(OSError, ValueError):
-            found = (str(it[4][0]) for it in socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM))
+            found = HOST.look_up(name)
             known = dict.fromkeys((*found, *self._addresses.get(name, ())))
             self._addresses[name] = tuple(known)[:MAX_ADDRESSES_PER_NAME]

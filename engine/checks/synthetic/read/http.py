@@ -1,6 +1,5 @@
 """A blocking HTTP client with a cookie jar, a deadline and a limit on the size of bodies."""
 
-import socket
 import ssl
 import time
 import zlib
@@ -13,7 +12,9 @@ from urllib.request import Request
 from engine.checks.synthetic.expectation import MAX_BODY_BYTES, decode_body
 from engine.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpResponse, StepError
 from engine.checks.synthetic.settings import origin_of
+from engine.host.effects import RequestTest
 from engine.host.http_exchange import ended_at, failure_reason
+from engine.host.local import HOST, Endpoint
 
 URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
 
@@ -57,8 +58,9 @@ class HttpSession:
         connection = HTTPConnection(host, port)
         connection.default_port = 443 if scheme == "https" else 80
         timeout_s = max(0.001, deadline_s - time.monotonic())
+        endpoint = Endpoint(host=self._addresses.get(host, host), port=port)
         with (
-            socket.create_connection((self._addresses.get(host, host), port), timeout_s) as plain,
+            HOST.connect(RequestTest.NAMED_BY_USER, endpoint, timeout_s) as plain,
             ended_at(plain, deadline_s),
             self._tls.wrap_socket(plain, server_hostname=host)
             if scheme == "https"

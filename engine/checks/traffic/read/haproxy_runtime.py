@@ -2,7 +2,6 @@
 
 import csv
 import re
-import socket
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -11,6 +10,8 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.host.read import proc
 from engine.checks.traffic.read.processes import process_tree, web_server_of
 from engine.checks.traffic_readings import ProxyServer
+from engine.host.effects import ConnectionTest
+from engine.host.local import HOST, Endpoint
 from engine.host.processes import path_in_root, status_numbers
 from engine.topology.proxy.read import config_of_processes
 
@@ -60,9 +61,7 @@ def _is_answered_by(path: str, pids: Sequence[int]) -> bool:
 
 def send_command(path: str, command: str) -> str:
     """Send one command to the runtime socket, and return the reply. Raise ``OSError`` on failure."""
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(TIMEOUT_S)
-        connection.connect(path)
+    with HOST.connect(ConnectionTest.STATUS_SOCKET, Endpoint(path=path), TIMEOUT_S) as connection:
         connection.sendall(f"{command}\n".encode())
         with connection.makefile("rb") as reply:
             return reply.read(MAX_REPLY_BYTES).decode(errors="replace")

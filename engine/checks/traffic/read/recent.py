@@ -1,11 +1,13 @@
 """Reads the recent output of a container or a systemd unit, for a single run of the checks."""
 
+import os
 import shlex
-import subprocess
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.traffic.formats import AccessLogParser, Request, stamp_seconds
 from engine.checks.traffic.read.processes import process_tree
+from engine.host.effects import ProgramTest
+from engine.host.local import HOST
 
 MAX_LINES = 3_000
 MAX_CONTAINERS = 4
@@ -43,13 +45,7 @@ def recent_requests(service: ServiceTarget) -> tuple[list[Request], int, str]:
 
 def _output_of(command: list[str]) -> list[bytes]:
     try:
-        return subprocess.run(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            timeout=TIMEOUT_S,
-            check=False,
-        ).stdout.splitlines()
-    except (OSError, subprocess.TimeoutExpired):
+        done = HOST.run(ProgramTest.SYSTEM_QUERY, command, TIMEOUT_S, variables=os.environ)
+    except OSError:
         return []
+    return [*done.stdout.splitlines(), *done.stderr.splitlines()]
