@@ -30,6 +30,8 @@ _STANDARD_CHECK = re.compile(
     r"(?:= ?|~\*? \^)?(/api/?|(?:/[\w-]+){0,2}/(?:health(?:z|check)?|livez|readyz)/?)"
 )
 """A route for a conventional health check, or for the index of a site's API."""
+_ACME_ROUTE = re.compile(r"acme\\?-challenge|\.well-known/?$")
+"""A route to a client such as ``certbot --standalone``, which listens only during a renewal."""
 
 
 class PageTarget(NamedTuple):
@@ -179,7 +181,7 @@ def backend_targets(site: Site) -> list[PageTarget]:
     """Return a test by connection for each group of upstreams, except those of third parties."""
     found: dict[object, PageTarget] = {}
     for it in sorted(site.routes, key=lambda it: (it.is_restricted, is_script_handler(it))):
-        if own_upstreams(it) and not site.is_ingress:
+        if own_upstreams(it) and not (site.is_ingress or _ACME_ROUTE.search(it.path)):
             found.setdefault(it.upstreams, PageTarget(site, it.path, it, is_requested=False))
     return list(found.values())
 

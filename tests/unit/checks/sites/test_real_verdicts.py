@@ -276,3 +276,9 @@ def test_a_site_whose_visitors_fail_elsewhere_is_degraded_and_loses_availability
     wait_until(lambda: server.visit("/book?court=1") or server.step(2_000).is_degraded)
     assert server.result.sites[0].availability_permille < 1_000
     assert server.app.probed == {"/"}
+
+
+def test_a_certificate_client_that_listens_only_during_a_renewal_is_no_backend(server):
+    server.start(FRONT + "location ^~ /.well-known/acme-challenge/ { proxy_pass OTHER; }")
+    server.other.close()
+    assert (server.inspect().state, server.result.findings) == ("up", ())
