@@ -1,6 +1,7 @@
 """Decides which routes a probe must leave alone. No I/O."""
 
 import posixpath
+import re
 
 from msgspec.structs import replace
 
@@ -14,6 +15,8 @@ from engine.topology.routing import route_for
 NEEDS_CERTIFICATE = "it requires a client certificate"
 RESTRICTED = "it admits only certain addresses"
 _PRIVATE_DOMAINS = (".internal", ".local", ".localdomain", ".localhost", ".lan", ".home.arpa")
+_REQUESTED_PATH = re.compile(r"(?i)[$\\]\d|[${\[](?:request_uri|uri|path)\b")
+"""How the proxies insert the request's own path into a target."""
 
 
 def serving_route(site: Site, path: str) -> Route | None:
@@ -84,4 +87,6 @@ def has_unknown_target(route: Route | None) -> bool:
     if route is None or not route.upstreams or route.upstream_path in ("", route.path):
         return False
     name = posixpath.basename(route.upstream_path.partition("?")[0])
+    if f"{route.upstream_path}/" == route.path or _REQUESTED_PATH.search(name):
+        return False
     return not (name == "" or name.startswith(("index.", "$", "{", "%", "\\")) or route.directory)

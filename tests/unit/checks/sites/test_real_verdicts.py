@@ -282,3 +282,15 @@ def test_a_certificate_client_that_listens_only_during_a_renewal_is_no_backend(s
     server.start(FRONT + "location ^~ /.well-known/acme-challenge/ { proxy_pass OTHER; }")
     server.other.close()
     assert (server.inspect().state, server.result.findings) == ("up", ())
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        "location / { proxy_pass APP/club$request_uri; }",
+        "location / { rewrite ^(.*)$ /club$1 break; proxy_pass APP; }",
+        "location / { return 302 /club/; } location /club/ { proxy_pass APP/club; }",
+    ],
+)
+def test_a_prefix_before_the_requested_path_is_no_fixed_endpoint(server, rules):
+    assert server.start(rules).inspect().state == "up"
