@@ -44,6 +44,8 @@ def rules_for(routes: Sequence[_RuleT], path: str) -> list[_RuleT]:
         matching = (it for it, result in results if result)
         candidates[:0] = sorted(matching, key=lambda it: -len(pattern_scope(it.path)))
         undecided = [it for it, result in results if result is None and it.is_restricted]
+        # One rule that blocks files or scanners must not leave the whole site without a probe.
+        undecided = [it for it in undecided if it.upstreams or path != "/"]
     return candidates + undecided
 
 

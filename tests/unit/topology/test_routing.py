@@ -126,3 +126,9 @@ def test_a_site_has_the_same_facts_in_each_syntax(tmp_path, program, text):
 @pytest.mark.parametrize(("listen", "expected"), [("80 http2", True), ("443 ssl http2", False)])
 def test_only_cleartext_http2_excludes_older_clients(tmp_path, listen, expected):
     assert site_of(tmp_path, f"listen {listen};").is_http2_only is expected
+
+
+def test_an_unsupported_pattern_that_denies_files_leaves_the_front_page_open(tmp_path):
+    text = r"location / { proxy_pass http://b; } location ~ (?<!index)\.php$ { deny all; }"
+    routes = site_of(tmp_path, text).routes
+    assert [route_for(routes, it).is_restricted for it in ("/", "/job.php")] == [False, True]
