@@ -265,6 +265,9 @@ def _ask_upstreams(url: SplitResult, route: Route, send: Send, *, is_optional: b
         return reply
     name = (url.hostname or "") if route.protocol == "https" else ""
     headers, upstreams = _headers(url, {}, is_forwarded=True), own_upstreams(route)
+    # An application may fail without the headers that its proxy always adds.
+    headers += (("X-Real-IP", "127.0.0.1"), ("X-Forwarded-For", "127.0.0.1"))
+    headers += (("X-Forwarded-Host", url.netloc.rpartition("@")[2]),)
     for address in upstreams[:MAX_ASKED_UPSTREAMS]:
         reply = send(Fetch(address, path, headers, name, True, is_optional))
         if reply.status and not _is_server_error(reply.status):

@@ -294,3 +294,10 @@ def test_a_certificate_client_that_listens_only_during_a_renewal_is_no_backend(s
 )
 def test_a_prefix_before_the_requested_path_is_no_fixed_endpoint(server, rules):
     assert server.start(rules).inspect().state == "up"
+
+
+@pytest.mark.parametrize("header", ["X-Real-IP", "X-Forwarded-For", "X-Forwarded-Host"])
+def test_an_application_may_need_the_usual_headers_of_its_proxy(server, header):
+    server.app.pages["/"] = lambda it: reply(200 if it.headers[header] else 500)
+    server.start(f"proxy_cache all; proxy_set_header {header} $remote_addr;" + FRONT)
+    assert server.inspect().state == "up"
