@@ -6,6 +6,7 @@ from typing import TypeVar
 from urllib.parse import urlsplit
 
 from engine.core.net.host_names import internal_host_label
+from engine.core.redaction import redact_output
 from engine.topology.model import Route, Site
 from engine.topology.proxy.model import Address, Location, RouteKind
 from engine.topology.routing import route_for, serves_name
@@ -31,7 +32,9 @@ def is_private_url(sites: Iterable[Site], url: str) -> bool:
     port = parts.port or (443 if parts.scheme == "https" else 80)
     named = [it for it in sites if serves_name(it, parts.hostname or "")]
     serving = named or [it for it in sites if it.address and it.address.port == port]
-    return any(is_private_path(it.routes, parts.path or "/") for it in serving)
+    # The agents get a map on which the key in a webhook's route is masked.
+    paths = {parts.path or "/", redact_output(parts.path or "/")}
+    return any(is_private_path(it.routes, path) for it in serving for path in paths)
 
 
 def _is_public(address: Address) -> bool:

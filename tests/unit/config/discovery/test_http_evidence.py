@@ -8,10 +8,12 @@ from msgspec.structs import replace
 from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of
 from engine.config.discovery.http_evidence import ServiceTexts, may_request, with_known_http
+from engine.core.redacted_fields import redact_fields
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.telemetry.adapters.health_probe import probe
 from engine.topology.model import Route, Site
 from engine.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
+from engine.topology.reachable import is_private_url
 from tests.tls_sites import site
 
 APP = DiscoveredService(name="app", place="p", resource={}, ports=(7000,))
@@ -112,3 +114,12 @@ async def test_an_unknown_port_receives_nothing():
         assert await with_health((unknown,)) == (unknown,)
         assert await pages_of([unknown]) == {}
     assert received == []
+
+
+@pytest.mark.parametrize("form", ["{}", "= {}", "~ ^{}$"])
+def test_a_route_stays_private_on_a_map_whose_secrets_are_masked(form):
+    path = "/hook/" + "5e0c7a19" * 4
+    route = Route(form.format(path), RouteKind.UPSTREAM, AT_APP, is_restricted=True)
+    sites = redact_fields([Site("a.test", "edge", ("a.test",), routes=(route,))])
+    assert is_private_url(sites, f"http://a.test{path}")
+    assert not is_private_url(sites, "http://a.test/hook/help")
