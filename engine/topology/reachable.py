@@ -21,8 +21,9 @@ def is_private_path(routes: Sequence[_Rule], path: str) -> bool:
         return False
     is_fixed = route.kind in (RouteKind.RESPONSE, RouteKind.REDIRECT) and not route.directory
     is_elsewhere = front is None or route.upstreams != front.upstreams
+    is_chosen_by_request = route.kind is RouteKind.UPSTREAM and not route.upstreams
     return (route.is_restricted and not is_fixed) or (
-        is_elsewhere and any(map(_is_public, route.upstreams))
+        is_elsewhere and (is_chosen_by_request or any(map(_is_public, route.upstreams)))
     )
 
 

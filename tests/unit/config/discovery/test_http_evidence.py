@@ -82,6 +82,7 @@ def test_the_route_decides_what_its_backend_is_asked(path, options, permitted):
         ({"upstreams": AT_APP}, True),
         ({"upstreams": AT_APP, "is_restricted": True}, False),
         ({"upstreams": (Address("pay.example.com", 443),)}, False),
+        ({"upstreams": ()}, False),
     ],
 )
 async def test_no_redirect_leads_discovery_or_the_probe_to_a_private_route(options, is_followed):
