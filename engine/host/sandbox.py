@@ -45,6 +45,8 @@ class SandboxResult(msgspec.Struct, frozen=True):
     output: str
     omitted: tuple[str, ...] = ()
     """The mounts that the sandbox lacked."""
+    used_placeholder: bool = False
+    """Whether the program got an address for a host name that may not exist."""
 
 
 def run_in_sandbox(

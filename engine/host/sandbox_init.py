@@ -9,6 +9,7 @@ import ctypes
 import errno
 import fcntl
 import json
+import mmap
 import os
 import re
 import resource
@@ -121,8 +122,12 @@ def _enter_view() -> list[str]:
     return [*omitted, "/dev/shm/"]  # noqa: S108 - Only reported.
 
 
-def _start_network() -> None:
-    """Let a server bind any address and resolve any name, because ``nginx -t`` does both."""
+def _start_network() -> mmap.mmap:
+    """Let a server bind any address and resolve any name, because ``nginx -t`` does both.
+
+    Return a shared byte that is set once a name has been looked up.
+    """
+    was_queried = mmap.mmap(-1, 1)
     settings = {"4/ip_nonlocal_bind": 1, "6/ip_nonlocal_bind": 1, "4/ip_unprivileged_port_start": 0}
     for name, value in settings.items():
         with suppress(OSError):
@@ -136,9 +141,11 @@ def _start_network() -> None:
             try:
                 while True:
                     query, client = server.recvfrom(512)
+                    was_queried[0] = 1
                     server.sendto(_placeholder_answer(query), client)
             finally:
                 os._exit(0)
+    return was_queried
 
 
 def _placeholder_answer(query: bytes) -> bytes:
@@ -217,7 +224,7 @@ def _run(request: dict[str, Any]) -> tuple[int, str]:
 def _serve(request: dict[str, Any]) -> dict[str, object]:
     _call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
     omitted = _enter_view()
-    _start_network()
+    was_queried = _start_network()
     Path("/proc/self/oom_score_adj").write_text("1000")
     _mount("none", Path("/proc"), _BIND | _REMOUNT | _READ_ONLY | _NO_SUID | _NO_DEVICES)
     for path in map(Path, request["hidden"]):
@@ -230,7 +237,12 @@ def _serve(request: dict[str, Any]) -> dict[str, object]:
         code, output = _run(request)
         full = " ".join(it for it in output.splitlines() if "no space left" in it.lower())
         if not (code and full):
-            return {"returncode": code, "output": output, "omitted": omitted}
+            return {
+                "returncode": code,
+                "output": output,
+                "omitted": omitted,
+                "used_placeholder": bool(was_queried[0]),
+            }
         if not _empty_large(map(Path, re.findall(r"/[^\s\"':()]+", full))):
             break
     raise OSError(errno.ENOSPC, f"the test writes more than {MAX_WRITTEN_BYTES >> 20} MiB")

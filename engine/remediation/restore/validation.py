@@ -41,7 +41,10 @@ def passes_test(
     try:
         with suppress(SandboxUnavailableError):
             test = SandboxTest.CONFIGURATION
-            return not HOST.run_sandboxed(test, command, context, timeout_s, files).returncode
+            result = HOST.run_sandboxed(test, command, context, timeout_s, files)
+            # An earlier configuration may name a host that is gone, which prevents a start.
+            if result.returncode or not result.used_placeholder:
+                return not result.returncode
         # Unlike an observer, a fix is about to make the server itself load these files with the
         # same rights, and to do that untested is the greater risk. Root gets none of the unit's
         # variables here, because they could load another user's code.

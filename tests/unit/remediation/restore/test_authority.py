@@ -166,3 +166,11 @@ def test_a_repeated_scan_starts_no_process(machine, monkeypatch):
     monkeypatch.delattr(os, "fork")
     machine.write("app/output.txt", "The directory has changed.")
     assert machine.read() == {}
+
+
+@needs_sandbox
+def test_a_fix_does_not_rely_on_a_name_that_only_the_sandbox_resolves():
+    is_in_sandbox = "test $PPID = 1"
+    assert passes_test(["/bin/sh", "-c", is_in_sandbox], None, [], 60)
+    script = f"{is_in_sandbox} && getent hosts retired.test"
+    assert not passes_test(["/bin/sh", "-c", script], None, [], 60)
