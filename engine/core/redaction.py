@@ -17,9 +17,10 @@ MIN_ROUTE_KEY_CHARS = 16
 MAX_CACHED_CHARS = 512
 """With this limit, the cache of texts takes a few MiB at most."""
 
-_JSON_STRING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"')
+_LABEL = r"(?:pass(?:word|wd|phrase)|secret|token|(?:api|access|secret)[_-]?key)"
+_JSON_STRING = re.compile(rf'(?i)("[\w.-]{{0,64}}{_LABEL}" ?: ?)?("[^"\\]*(?:\\.[^"\\]*)*")')
 _LABELLED = re.compile(
-    r"""(?i)((?:(?:pass(?:word|wd|phrase)|secret|token|(?:api|access|secret)[_-]?key)["']? ?[:=] ?"""
+    rf"""(?i)((?:{_LABEL}["']? ?[:=] ?"""
     r"""|\bbearer |authorization: basic )["']?)([^\s"',;&)}\]“”]+)"""
 )
 _REFERENCE = re.compile(r"[/<{~.]|\$[A-Z({]|[A-Z]+_[A-Z_\d]+\W*$|https?:")
@@ -73,8 +74,9 @@ def _is_json(text: str) -> bool:
 
 
 def _redacted_literal(match: re.Match[str]) -> str:
-    text = json.loads(match[0])
-    return match[0] if (shown := redact_output(text)) == text else json.dumps(shown)
+    label, text = match[1] or "", json.loads(match[2])
+    shown = MASK if label and " " not in text and _may_be_password(text) else redact_output(text)
+    return match[0] if shown == text else label + json.dumps(shown)
 
 
 def _is_no_name(token: str) -> bool:

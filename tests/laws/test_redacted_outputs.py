@@ -242,3 +242,13 @@ def test_identifiers_and_commands_survive():
             "token: missing; SQLIntegrityConstraintViolationException /blog/10-tips-for-2026",
         ):
             assert redact_output(text) == text
+
+
+def test_a_label_also_marks_a_secret_in_a_whole_json_document():
+    fields = {
+        "db_password": 'tulip"42x',
+        "token": "missing",
+        "auth-token": "HTTP 500",
+        "a": "b12345",
+    }
+    assert json.loads(redact_output(json.dumps(fields))) == fields | {"db_password": "<secret>"}
