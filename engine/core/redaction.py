@@ -23,7 +23,11 @@ _LABELLED = re.compile(
     rf"""(?i)((?:{_LABEL}["']? ?[:=] ?"""
     r"""|\bbearer |authorization: basic )["']?)([^\s"',;&)}\]“”]+)"""
 )
-_REFERENCE = re.compile(r"[/<{~.]|\$[A-Z({]|[A-Z]+_[A-Z_\d]+\W*$|https?:")
+_REFERENCE = re.compile(
+    r"[/<{~.]|\$[A-Z({]|[A-Z]+_[A-Z_\d]+\W*$|https?:"
+    # The version or the port of a service whose name ends like a label
+    r"|v?\d{1,4}(?:\.\d{1,4}){2}\b|\d{2,5}/[a-z/]*$"
+)
 _WORD = re.compile(rf"""[^\s"'`<>“”]{{{MIN_ROUTE_KEY_CHARS},}}""")
 _PUBLIC = re.compile(
     # A digest, a public key, a signature or a signed message in base64
@@ -40,7 +44,7 @@ _ROUTE_START = re.compile(
 _SEGMENT = re.compile(rf"[\w+-]{{{MIN_ROUTE_KEY_CHARS},}}")
 _BEFORE_ID = re.compile(
     r"(?:/(?:commits?|tree|blobs?|compare|releases?|containers?|volumes|overlay2|pods|traces?"
-    r"|incidents?|changes?)/|[a-z]:|sha256[:/]|\.\.|@)\Z"
+    r"|incidents?|changes?)/|[a-z]\d{0,2}:(?:v?[\d.]+\.)?|sha256[:/]|\.\.|@)\Z"
 )
 _ASSET = re.compile(r"\.(?:js|css|map|png|jpe?g|svg|webp|woff2?|log|scope|sock|gz)\b")
 _HEX_KEY = re.compile(r"(?i)[\da-f]{24}|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}")

@@ -236,6 +236,8 @@ def test_identifiers_and_commands_survive():
             f"registry.test/shop:{commit} registry.test/shop@sha256:{digest.hex()}",
             f"du -sh '/var/lib/docker/volumes/{digest.hex()}' /mnt/{unique} /www/releases/{commit}",
             f"arn:aws:ecs:eu-west-1:1:task/shop/{unique.hex} /assets/app-{unique.hex}.js",
+            f"registry.test/shop2:{commit} registry.test/shop:v1.2-{commit}",
+            "registry.test/auth-token:v1.24.3 http://auth-token:8080/health",
             b64encode(digest).decode(),
             b64encode(digest * 2).decode(),
             "docker exec -u root:root db mysql -p --password-file /etc/db1 --token $TOKEN2",
