@@ -93,6 +93,7 @@ _OFF = frozenset({"0", "false", "no", "off", "none", "null", "disabled"})
 _PREFIX = re.compile(r"^(?:export|define|const|environment|env|labels) ")
 _REFERENCE = re.compile(r"(?:include\w*|import|use|\w+_backend|\S*middlewares)(?: |$)")
 _GUARD_NAME = _names(r"o?auth(?:elia|entik)?|sso|allow|deny|acl|maintenance|(?:allow|white)_list")
+_CONDITION = re.compile(r"(?:if|else|limit|require)\w*(?: |$)")
 _NAME = re.compile(r"@?[\w*/-]+")
 
 
@@ -110,7 +111,7 @@ def lifts_restriction(current: bytes, saved: bytes, includes: Collection[str] = 
     effects = {it: _effect(it) for it in {*new, *old}}
     effects |= dict(_indirect_effects(effects, set(map(normalized, includes))))
     now, then = (
-        [_Rule(effect, it.parents[-1:], it.text) for it in each if (effect := effects[it])]
+        [_Rule(effect, _scope(it.parents), it.text) for it in each if (effect := effects[it])]
         for each in (new, old)
     )
     added, removed = Counter(now) - Counter(then), Counter(then) - Counter(now)
@@ -122,6 +123,12 @@ def lifts_restriction(current: bytes, saved: bytes, includes: Collection[str] = 
         or (bool(old) and _drops_root(new) and not _drops_root(old))
         or (bool(current and saved) and _listens_wider(_listen_hosts(new), _listen_hosts(old)))
     )
+
+
+def _scope(parents: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a rule's conditions and the block around them. A missing brace changes the outer blocks."""
+    blocks = [at for at, it in enumerate(parents) if not _CONDITION.match(it)]
+    return parents[max(blocks, default=0) :]
 
 
 def _effect(statement: Statement) -> _Effect | None:

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from engine.changes.access_rules import lifts_restriction
 from engine.changes.observer import Part, WriteAccess
 from engine.changes.read.files import FileContent, FileReader
 from engine.changes.read.host.writers import ServiceWriters
@@ -163,3 +164,16 @@ def test_a_file_that_is_open_for_writing_is_data_whatever_its_name(tmp_path):
 )
 def test_an_undo_that_may_lose_data_needs_approval(access, text, risks):
     assert undo_risks(part(text, access), part("a: 1")) == risks
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        b"location %b { if ($is_guest) { return 403; } }",
+        b"location %b { limit_except GET { deny all; } }",
+        b"<Location %b>\n<IfModule a>\n<RequireAll>\nRequire local\n</RequireAll>\n</IfModule>\n</Location>",
+    ],
+)
+def test_a_nested_rule_belongs_to_the_path_around_it(form):
+    assert lifts_restriction(form % b"/staff", form % b"/staff/pay")
+    assert not lifts_restriction(b"location /unclosed {\n" + form % b"/staff", form % b"/staff")
