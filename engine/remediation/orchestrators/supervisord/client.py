@@ -3,6 +3,7 @@
 import asyncio
 import os
 import pwd
+import shlex
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -87,9 +88,12 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
     if isinstance(error, PermissionError) or number in {1, 13}:
         who = pwd.getpwuid(os.geteuid()).pw_name
         why = (
-            f"{path}: permission denied; for a permanent fix, set chown={who} in [unix_http_server]"
+            f"{path}: permission denied; supervisord recreates its socket at each start, so for a "
+            f"permanent fix, set chmod=0770 and chown=OWNER:GROUP in [unix_http_server], with a group of {who}"
         )
-        return StateUnavailableError(why, f"sudo chown {who} {path}")
+        return StateUnavailableError(
+            why, shlex.join(("sudo", "setfacl", "-m", f"u:{who}:rw", path))
+        )
     if not Path(path).exists():
         return StateUnavailableError(f"{path}: no such socket", "sudo systemctl start supervisor")
     return StateUnavailableError(
