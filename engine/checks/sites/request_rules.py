@@ -14,7 +14,20 @@ from engine.topology.routing import route_for
 
 NEEDS_CERTIFICATE = "it requires a client certificate"
 RESTRICTED = "it admits only certain addresses"
-_PRIVATE_DOMAINS = (".internal", ".local", ".localdomain", ".localhost", ".lan", ".home.arpa")
+_PRIVATE_DOMAINS = (
+    ".internal",
+    ".local",
+    ".localdomain",
+    ".localhost",
+    ".lan",
+    ".home.arpa",
+    ".consul",
+    ".svc",
+    ".docker",
+    ".corp",
+    ".home",
+    ".intranet",
+)
 _REQUESTED_PATH = re.compile(r"(?i)[$\\]\d|[${\[](?:request_uri|uri|path)\b")
 """How the proxies insert the request's own path into a target."""
 

@@ -56,7 +56,14 @@ def test_a_line_of_a_shared_log_counts_only_if_one_site_is_left_for_it():
 
 
 @pytest.mark.parametrize(
-    ("host", "is_own"), [("maps.example.com", False), ("192.0.2.9", False), ("10.0.0.9", True)]
+    ("host", "is_own"),
+    [
+        ("maps.example.com", False),
+        ("192.0.2.9", False),
+        ("10.0.0.9", True),
+        ("maps.service.consul", True),
+        ("maps.shop.svc", True),
+    ],
 )
 def test_a_third_party_gets_no_request_and_no_connection(host, is_own):
     route = Route("/maps/", RouteKind.UPSTREAM, (Address(host, 80),), (f"{host}:80",))
