@@ -107,7 +107,9 @@ def _variables(unit: Mapping[str, str]) -> dict[str, str]:
         for kind, base in MANAGED_DIRECTORIES.items()
         if (names := listed(unit, f"{kind}Directory"))
     }
-    found.update(it.partition("=")[::2] for it in listed(unit, "Environment"))
+    found |= {
+        key: value for key, _, value in (it.partition("=") for it in listed(unit, "Environment"))
+    }
     for path, is_required in environment_files(unit):
         text = regular_text(path)
         if text is None and is_required:

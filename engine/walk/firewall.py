@@ -522,7 +522,7 @@ def _nft_rules(
             for key, verdict in sets[data] if isinstance(data, str) else data["set"]:
                 condition = _nft_matches(body["key"], "==", key, sets)
                 yield _Rule([*matches, *condition], *_nft_verdict(verdict, is_nat), report)
-        elif kind in ("limit", "meter", "set", "ct count") and not isinstance(body, str):
+        elif kind in ("limit", "meter", "set", "ct count") and not isinstance(statement[kind], str):
             # With "inv", a limit matches the packets that exceed it.
             matches.append(_if_ordinary('"inv": true' not in json.dumps(body)))
         elif kind in ("limit", "quota", "ct count") or (

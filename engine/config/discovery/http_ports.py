@@ -77,7 +77,10 @@ def _named_files(pid: int, command: str) -> list[str]:
     """Return the scripts, Python modules and settings files on a command line."""
     words = [it.rpartition("=")[2] for it in command.replace("\0", " ").split()]
     found = [it for it in words if it.endswith((*_SCRIPT_SUFFIXES, *_SETTINGS_SUFFIXES))]
-    variables = dict(it.partition("=")[::2] for it in proc_text(pid, "environ").split("\0"))
+    variables = {
+        key: value
+        for key, _, value in (it.partition("=") for it in proc_text(pid, "environ").split("\0"))
+    }
     for module in [name.replace(".", "/") for flag, name in pairwise(words) if flag == "-m"][:1]:
         for directory in ("", *variables.get("PYTHONPATH", "").split(":")):
             found += (posixpath.join(directory, module + it) for it in (".py", "/__main__.py"))

@@ -171,7 +171,7 @@ def _location(rule: _Rule, balancers: Mapping[str, Directive]) -> Location:
     target = _PATH_REFERENCE.sub("", rule.target)
     group = balancers.get(_origin(target))
     members = group.values("balancermember") if group else [[target]]
-    options = dict(it.partition("=")[::2] for it in members[0][1:])
+    options = {key: value for key, _, value in (it.partition("=") for it in members[0][1:])}
     base = target_path(members[0][0]).rstrip("/") if group else ""
     protocol = protocol_of(members[0][0], "")
     return Location(

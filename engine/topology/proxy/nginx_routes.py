@@ -246,7 +246,7 @@ def _location(path: str, scope: _Scope, groups: Groups) -> Location:
         servers = dict.fromkeys(it for each in targets for it in servers_at(each, groups))
         module = passes[0].name.removesuffix("_pass")
         checks = (
-            dict(it.partition("=")[::2] for it in each.arguments)
+            {key: value for key, _, value in (it.partition("=") for it in each.arguments)}
             for each in block.blocks("health_check")
         )
         return Location(
