@@ -8,6 +8,7 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, RouteKind
 
 
@@ -88,6 +89,8 @@ class Route(MapPart, frozen=True):
     """The regular expression for its paths, if ``path`` only describes them."""
     skips_patterns: bool = False
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
+    audience: Audience = Audience.LISTED
+    """The clients that it admits, if it is restricted."""
 
     @property
     def is_embedded(self) -> bool:

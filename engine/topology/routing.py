@@ -20,7 +20,7 @@ def route_for(routes: Sequence[_Rule], path: str) -> _Rule | None:
     """
     found = rules_for(routes, path)
     if any(it.is_restricted for it in found[1:]):
-        return replace(found[0], is_restricted=True)
+        return replace(found[0], is_restricted=True, audience=max(it.audience for it in found))
     return next(iter(found), None)
 
 

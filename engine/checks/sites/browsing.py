@@ -9,19 +9,19 @@ from urllib.parse import SplitResult, quote, urljoin, urlsplit
 from engine.checks.sites.error_pages import is_damaged, is_error_page, is_unfinished, page_text
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
-from engine.checks.sites.request_rules import (
-    NEEDS_CERTIFICATE,
-    has_unknown_target,
-    own_upstreams,
-    serving_route,
-    why_private,
-)
 from engine.checks.sites.targets import PageTarget
 from engine.checks.synthetic.flows import USER_AGENT
 from engine.host.effects import RequestTest
 from engine.host.http_messages import ExchangeFault, PageReply
 from engine.topology.model import Route
 from engine.topology.proxy.model import Address, RouteKind
+from engine.topology.reachable import (
+    NEEDS_CERTIFICATE,
+    has_unknown_target,
+    own_upstreams,
+    serving_route,
+    why_private,
+)
 
 MAX_REDIRECTS = 10
 MAX_COOKIES, MAX_COOKIE_CHARS = 16, 4_096
@@ -71,12 +71,14 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
         if (following, *cookies.values()) in seen or len(hops) > MAX_REDIRECTS:
             result = ProbeResult(REDIRECT_LOOP, is_missing=True, is_unusable=True)
             break
-        url, route = following, serving_route(site, following.path)
+        url, route = following, serving_route(site.routes, following.path)
     result = result._replace(status=reply.status, hops=tuple(it.path for it, _ in hops[1:]))
     # After a redirect to a login page, the application is behind an earlier hop.
     url, route = next((it for it in hops if it[1] and it[1].needs_login), hops[-1])
     if route is None or not route.upstreams or site.is_ingress or result.is_failure:
         return result
+    if result.is_denied and route.is_restricted:
+        return result  # A request to the upstream would bypass the address rule.
     is_gated = route.needs_login and (route != hops[-1][1] or reply.status != HTTPStatus.OK)
     return _verified(target, url, route, result, send, is_gated=is_gated)
 
@@ -125,9 +127,9 @@ def _next_hop(
     if _LOOPBACK.fullmatch(to.hostname or "") and not _LOOPBACK.fullmatch(url.hostname or ""):
         return _unusable("a redirect to the server's local address")
     if is_own and to.scheme in ("http", "https"):
-        following = serving_route(site, to.path)
+        following = serving_route(site.routes, to.path)
         if following == target.route or not (
-            why_private(site, following) or has_unknown_target(following)
+            why_private(site.routes, following) or has_unknown_target(following)
         ):
             # The plain port of a site with TLS sends its visitors back to HTTPS.
             return to._replace(scheme="https") if site.is_tls else to

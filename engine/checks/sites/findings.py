@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_CHANGED, SITE_DOWN, SITE_REMOVED
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
-from engine.checks.sites.request_rules import is_script_handler
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site
+from engine.topology.reachable import is_script_handler
 
 REMOVED_AFTER_MS, REMOVED_UNTIL_MS = 30_000, 86_400_000
 BACKEND_LEAVES_MS = 120_000

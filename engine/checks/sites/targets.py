@@ -7,19 +7,19 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.sites.page_shapes import PageShape
-from engine.checks.sites.request_rules import (
-    has_unknown_target,
-    is_script_handler,
-    own_upstreams,
-    serving_route,
-    why_private,
-    why_unreachable,
-)
 from engine.checks.sites.settings import MAX_PATHS, SiteConfig
 from engine.host.effects import RequestTest
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind, host_names
+from engine.topology.reachable import (
+    is_script_handler,
+    own_upstreams,
+    serving_route,
+    why_front_is_private,
+    why_private,
+    why_unreachable,
+)
 
 GREETING_PORTS = frozenset({21, 24, 25, 110, 143, 587})
 """FTP, LMTP, SMTP, POP3 and IMAP, whose servers speak first."""
@@ -70,7 +70,7 @@ class PageTarget(NamedTuple):
 
     def after(self, hops: Sequence[str]) -> "PageTarget":
         """Return this page with the route to which its redirects have led."""
-        return self._replace(route=serving_route(self.site, hops[-1])) if hops else self
+        return self._replace(route=serving_route(self.site.routes, hops[-1])) if hops else self
 
     @property
     def server(self) -> str:
@@ -133,19 +133,22 @@ def page_targets(
 
 
 def _page(site: Site, path: str, reason: RequestTest) -> PageTarget:
-    route = serving_route(site, path)
+    route = serving_route(site.routes, path)
     return PageTarget(site, path, route, reason=reason, why_unchecked=why_unreachable(site, route))
 
 
 def _default_pages(site: Site, visited: Sequence[str]) -> list[PageTarget]:
     front = _page(site, "/", RequestTest.FRONT_PAGE)
     if not (front.why_unchecked or "/" in visited):
-        rewritten = "its front page leads to a fixed endpoint" * has_unknown_target(front.route)
-        front = front._replace(why_unchecked=why_private(site, front.route) or rewritten)
+        front = front._replace(why_unchecked=why_front_is_private(front.route))
     common = (_page(site, it, RequestTest.VISITED_PAGE) for it in visited if it != "/")
     pages, additional = [front], list[PageTarget]()
     for page in (*_health_checks(site), *(it._replace(is_mount=True) for it in common)):
-        if page.why_unchecked or why_private(site, page.route) or not _has_application(page.route):
+        if (
+            page.why_unchecked
+            or why_private(site.routes, page.route)
+            or not _has_application(page.route)
+        ):
             continue
         if all(it.why_unchecked or _application(it) != _application(page) for it in pages):
             pages.append(page)

@@ -13,11 +13,12 @@ from engine.checks.sites.history import (
     ProbeResult,
 )
 from engine.checks.sites.page_shapes import PageChange
-from engine.checks.sites.request_rules import RESTRICTED
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS, UPSTREAM_ERRORS
 from engine.checks.traffic.visited_pages import VisitedPage
 from engine.topology.model import Site
+from engine.topology.proxy.audience import Audience
+from engine.topology.reachable import RESTRICTED
 
 VISITED_FOR_MS = 72 * HOUR_MS
 """A page is probed for this long after its last visit, which covers a weekend."""
@@ -57,7 +58,8 @@ def weighed(
         return _without_refusal(result, history, front, is_refused=is_refused)
     if not result.is_denied or is_refused:
         return result
-    if target.route is not None and target.route.is_restricted:
+    route = target.route
+    if route is not None and route.is_restricted and route.audience is not Audience.NOBODY:
         return not_checked(RESTRICTED)
     began_ms = history.since_ms if history.is_down else history.contrary_since_ms
     is_failing = history.is_down or history.contrary

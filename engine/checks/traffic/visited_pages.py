@@ -5,22 +5,18 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from http import HTTPStatus
-from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
 from engine.checks.traffic.clients import is_robot
 from engine.checks.traffic.formats import Request
 from engine.checks.traffic.routes import segments_of
+from engine.core.net.host_names import outside_network
 
 MIN_VISITORS, MAX_VISITORS = 3, 32
 MAX_PAGES = 2_048
 MAX_DURATION_MS = 2_000
 """A slower page is too expensive to be probed."""
 _PAGE = re.compile(r"(?:/\w[\w.-]*){0,3}/(?:[\w-]+(?:\.(?:html?|php|aspx?|jsp|cgi))?)?", re.ASCII)
-_INSIDE = tuple(
-    ip_network(it)
-    for it in ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")
-)
 _REFUSALS = (403, 404, 444)
 
 
@@ -38,18 +34,6 @@ class _Visits:
         self.served: set[int] = set()
         self.refused: set[int] = set()
         self.served_ms = self.count = 0
-
-
-@lru_cache(maxsize=4_096)
-def outside_network(address: str) -> bytes:
-    """Return a public IPv4 address or IPv6 /64 network in packed form, and nothing for other text."""
-    try:
-        parsed = ip_address(address)
-    except ValueError:
-        return b""
-    parsed = getattr(parsed, "ipv4_mapped", None) or parsed
-    is_local = parsed.is_loopback or parsed.is_link_local or parsed.is_unspecified
-    return b"" if is_local or any(parsed in it for it in _INSIDE) else parsed.packed[:8]
 
 
 @lru_cache(maxsize=4_096)

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.telemetry.redirects import port_of
+from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, Location
-from engine.topology.reachable import is_private_path
+from engine.topology.reachable import is_private_path, reaches_private_front, why_front_is_private
 
 WEB_PORTS = frozenset({80, 443})
 _LOCAL_HOST = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|[*+]?|host\.docker\.internal")
@@ -84,11 +85,13 @@ def with_known_http(
 def _is_public_http(route: Location) -> bool:
     """Check whether a route speaks HTTP to more than a private hook, which may act on any request."""
     return route.protocol in ("", "http", "https") and (
-        route.path == "/" or not route.is_restricted
+        not route.is_restricted or (route.path == "/" and not why_front_is_private(route))
     )
 
 
 def _serves_front_page(route: Location) -> bool:
+    if route.audience is Audience.LOOPBACK:
+        return False
     return route.path == "/" or not route.path.startswith(("/", "= "))
 
 
@@ -129,6 +132,9 @@ def may_request(services: Iterable[DiscoveredService], url: str, host: str) -> b
         hosts = [it for it in service.virtual_hosts if any(at.port == inner for at in it.bindings)]
         # Without a matching name, any of them may be the default one.
         hosts = [it for it in hosts if name in it.names] or hosts
-        if any(is_private_path(it.locations, path) for it in hosts):
+        if any(
+            is_private_path(it.locations, path) or reaches_private_front(it.locations, path)
+            for it in hosts
+        ):
             return False
     return True

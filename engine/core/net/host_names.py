@@ -6,8 +6,10 @@ cannot exist in public DNS, or if it is in a domain that the fleet's services ar
 """
 
 from collections.abc import Container
+from functools import lru_cache
+from ipaddress import ip_address, ip_network
 
-__all__ = ["domain_of", "host_in", "internal_host_label", "is_address"]
+__all__ = ["domain_of", "host_in", "internal_host_label", "is_address", "outside_network"]
 
 MAX_HOST_LENGTH = 253
 """Maximum length of a host name (RFC 1035)."""
@@ -34,6 +36,22 @@ _MANAGED_SERVICE_DOMAINS = (
     ".ts.net",
 )
 """Domains of managed services in which the customer names the hosts and is their only user."""
+_INSIDE = tuple(
+    ip_network(it)
+    for it in ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")
+)
+
+
+@lru_cache(maxsize=4_096)
+def outside_network(address: str) -> bytes:
+    """Return a public IPv4 address or IPv6 /64 network in packed form, and nothing for other text."""
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return b""
+    parsed = getattr(parsed, "ipv4_mapped", None) or parsed
+    is_local = parsed.is_loopback or parsed.is_link_local or parsed.is_unspecified
+    return b"" if is_local or any(parsed in it for it in _INSIDE) else parsed.packed[:8]
 
 
 def is_address(host: str) -> bool:

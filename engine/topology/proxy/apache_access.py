@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from fnmatch import fnmatchcase
 
 from engine.topology.patterns import glob_pattern
+from engine.topology.proxy.audience import Audience, audience_of
 from engine.topology.proxy.directives import Directive
 from engine.topology.proxy.guards import Guard, guarded
 from engine.topology.proxy.model import MAX_LOCATIONS, Location, scoped_pattern
@@ -41,7 +42,7 @@ class ApacheAccess:
                 self._add_directory(it, path_of(name) if is_pattern else name)
             elif it.name == "cacheenable" and it.arguments[1:]:
                 self.paths.append(Guard(name if name.startswith("/") else "/", is_cached=True))
-        self.paths += (Guard(it, is_restricted=True) for it in _conditional_paths(block, path_of))
+        self.paths += _conditional_guards(block, path_of)
         self.directories.sort(key=lambda it: len(it.path))
 
     def _add_directory(self, section: Directive, name: str) -> None:
@@ -116,11 +117,32 @@ def _guards(section: Directive, path: str) -> Iterator[Guard]:
             ("allow", "mutual")
         )
         is_restricted = is_restricted or (is_closed and "all" not in allowed)
-    if any(_conditional_paths(section, lambda _: path)):
-        is_restricted = True
-    guard = Guard(path, is_restricted, needs_login, bool(section.blocks("cacheenable")) or None)
+    audience = _audience(section) if is_restricted else Audience.LISTED
+    for it in _conditional_guards(section, lambda _: path):
+        is_restricted, audience = True, max(audience, it.audience)
+    guard = Guard(
+        path, is_restricted, needs_login, bool(section.blocks("cacheenable")) or None, audience
+    )
     if guard != Guard(path):
         yield guard
+
+
+def _audience(section: Directive) -> Audience:
+    """Return the clients that the ``Require`` and ``Allow`` rules of a restricted section admit."""
+    rules = (
+        " ".join(it.arguments).lower()
+        for it in section.descendants()
+        if it.name in ("require", "allow")
+    )
+    grants = [it for it in rules if not it.startswith(("all ", "not "))]
+    if not grants:
+        return Audience.NOBODY
+    audiences = [audience_of([it]) for it in grants]
+    return (
+        max(audiences)
+        if section.blocks("<requireall") and not section.blocks("require")
+        else min(audiences)
+    )
 
 
 def _requirement(block: Directive) -> tuple[bool, bool] | None:
@@ -140,8 +162,8 @@ def _requirement(block: Directive) -> tuple[bool, bool] | None:
     return (any(it[0] for it in parts), any(it[1] for it in parts)) if parts else None
 
 
-def _conditional_paths(block: Directive, path_of: _PathOf) -> Iterator[str]:
-    """Yield the paths that a rewrite or an ``If`` section reserves for some addresses."""
+def _conditional_guards(block: Directive, path_of: _PathOf) -> Iterator[Guard]:
+    """Yield a rule for each path that a rewrite or an ``If`` section reserves for some addresses."""
     conditions: list[list[str]] = []
     for it in block.children:
         if it.name in ("<if", "<elseif") and _CLIENT.search(text := " ".join(it.arguments)):
@@ -152,17 +174,25 @@ def _conditional_paths(block: Directive, path_of: _PathOf) -> Iterator[str]:
                 else it.blocks("require") or block.blocks("<else")
             ):
                 uri = re.search(r"REQUEST_URI\} =~ m(.)(.+?)\1", text)
-                yield path_of(uri[2] if uri else "^")
+                yield Guard(
+                    path_of(uri[2] if uri else "^"),
+                    is_restricted=True,
+                    audience=audience_of([text]),
+                )
         elif it.name == "rewritecond" and it.arguments[1:]:
             conditions.append(it.arguments)
         elif it.name == "rewriterule" and it.arguments:
             admits = bool(re.search(r"(?i)\b(?:pt?|proxy)\b", "".join(it.arguments[2:])))
-            tests = (each[1] for each in conditions if _CLIENT.search(" ".join(each)))
+            tests = [each[1] for each in conditions if _CLIENT.search(" ".join(each))]
             if any(each.startswith("!") != admits for each in tests):
                 uris = (
                     test
                     for name, test, *_ in conditions
                     if "REQUEST_URI" in name and test[:1] != "!"
                 )
-                yield path_of(next(uris, it.arguments[0]))
+                yield Guard(
+                    path_of(next(uris, it.arguments[0])),
+                    is_restricted=True,
+                    audience=audience_of(tests),
+                )
             conditions = []

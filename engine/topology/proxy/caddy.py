@@ -9,6 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.topology.patterns import glob_pattern
+from engine.topology.proxy.audience import Audience, audience_of
 from engine.topology.proxy.caddyfile import Caddyfile
 from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document
@@ -57,6 +58,8 @@ class _Match(NamedTuple):
     stripped: str = ""
     """The prefix that has been removed from the path."""
     rewritten: str = ""
+    listed: tuple[str, ...] = ()
+    """The matchers that name the addresses."""
 
     def narrow(self, matcher: Directive) -> "_Match":
         own = [
@@ -70,13 +73,14 @@ class _Match(NamedTuple):
         )
         own = own or ["~ " + it.replace("^/", f"^{self.stripped}/") for it in expressions]
         other = sorted({it.name for it in matcher.children} - {"host", "path", "path_regexp", "{"})
-        is_listed = self.is_listed
+        is_listed, listed = self.is_listed, self.listed
         for it in matcher.children:
             text = " ".join(
                 word for each in (it, *it.descendants()) for word in (each.name, *each.arguments)
             )
             if _CLIENT.search(text):
                 is_listed = it.name != "not" and "!" not in text
+                listed += (text,)
         return self._replace(
             hosts=tuple(matcher.words("host")) or self.hosts,
             paths=tuple(own) or self.paths,
@@ -84,6 +88,7 @@ class _Match(NamedTuple):
             if other
             else self.condition,
             is_listed=is_listed,
+            listed=listed,
         )
 
     def rules(self, served: Location, status: str = "") -> Iterator[HostRule | HostGuard]:
@@ -101,10 +106,13 @@ class _Match(NamedTuple):
                 if served.upstreams
                 else "",
                 is_restricted=refuses_all,
+                audience=Audience.NOBODY if refuses_all else Audience.LISTED,
             )
             yield HostRule(self.hosts, location)
             if self.is_listed is admits:
-                yield HostGuard(self.hosts, Guard(it, is_restricted=True))
+                yield HostGuard(
+                    self.hosts, Guard(it, is_restricted=True, audience=audience_of(self.listed))
+                )
 
     def guards(self, handler: str) -> Iterator[HostGuard]:
         """Yield the rules of a handler that authenticates or caches."""

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from engine.topology.proxy.audience import audience_of
 from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document
 from engine.topology.proxy.model import (
@@ -55,6 +56,8 @@ def _hosts(
     )
     match = chain.at("filter_chain_match")
     is_private = bool(match.blocks("source_prefix_ranges")) or _has_allow_list(manager)
+    lists = (*match.blocks("source_prefix_ranges"), manager.at("rules"))
+    audience = audience_of(at for it in lists for at in it.all_words("address_prefix"))
     filters = {
         it.value("name").lower(): it.at("typed_config") for it in manager.blocks("http_filters")
     }
@@ -65,7 +68,10 @@ def _hosts(
         found = VirtualHost(
             bindings=bindings,
             locations=tuple(
-                replace(it, is_restricted=it.is_restricted or is_private) for it in locations
+                replace(it, is_restricted=True, audience=max(it.audience, audience))
+                if is_private
+                else it
+                for it in locations
             ),
             certificates=tuple(posixpath.join(directory, it) for it in files),
         )
@@ -81,11 +87,11 @@ def _filtered(location: Location, filters: Mapping[str, Directive], *scopes: Dir
         for name, it in {**filters, **own}.items()
         if it.value("disabled") != "true"
     }
+    lists = [it for it in active.values() if _has_allow_list(it) or _has_allow_list(it.at("rbac"))]
     return replace(
         location,
-        is_restricted=any(
-            _has_allow_list(it) or _has_allow_list(it.at("rbac")) for it in active.values()
-        ),
+        is_restricted=bool(lists),
+        audience=audience_of(at for it in lists for at in it.all_words("address_prefix")),
         needs_login=not active.keys().isdisjoint(
             ("ext_authz", "jwt_authn", "oauth2", "basic_auth")
         ),

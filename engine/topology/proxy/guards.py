@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.matching import rules_for
 from engine.topology.proxy.model import MAX_LOCATIONS, UNREAD_PATHS, Location, RouteKind
 
@@ -20,9 +21,14 @@ class Guard(NamedTuple):
     is_restricted: bool | None = None
     needs_login: bool | None = None
     is_cached: bool | None = None
+    audience: Audience = Audience.LISTED
 
     def applied_to(self, location: Location) -> Location:
         """Return ``location`` with the values that this rule sets."""
+        if self.is_restricted is False:
+            location = replace(location, audience=Audience.LISTED)
+        elif self.is_restricted and location.audience is not Audience.LOOPBACK:
+            location = replace(location, audience=self.audience)
         return replace(
             location, **{key: it for key, it in self._asdict().items() if isinstance(it, bool)}
         )

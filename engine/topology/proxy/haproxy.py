@@ -11,10 +11,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.topology.proxy.audience import Audience, audience_of
 from engine.topology.proxy.directives import ConfigSource, Directive, require_count
 from engine.topology.proxy.guards import Guard
 from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of
 from engine.topology.proxy.model import (
+    ALL_CLIENTS,
     MAX_LOCATIONS,
     Address,
     Binding,
@@ -53,6 +55,7 @@ class _Condition(NamedTuple):
     """Whether it tests only the host name and the path."""
     is_listed: bool | None
     """Whether it holds for the clients on a list of addresses, or for all others. None without a list."""
+    listed: tuple[str, ...] = ()
 
 
 class _Backend(NamedTuple):
@@ -330,16 +333,21 @@ class _Frontend:
         for choice, name in choices:
             admits = name not in self._backends or bool(self._backends[name].location.upstreams)
             if choice.is_listed is admits:
-                yield HostGuard(choice.hosts, Guard(choice.path, is_restricted=True))
+                yield HostGuard(
+                    choice.hosts,
+                    Guard(choice.path, is_restricted=True, audience=audience_of(choice.listed)),
+                )
         yield from self.own_guards(is_tls=is_tls)
 
     def own_guards(self, *, is_tls: bool) -> Iterator[HostGuard]:
         """Yield the access and cache rules of this section."""
-        has_exceptions = False
+        has_exceptions, admitted = False, set[str]()
         for action, *words in self._actions():
             for it in self._matches(words, is_tls=is_tls):
-                has_exceptions |= action in ("allow", "accept") and bool(it.is_listed)
-                if action == "auth" or action.startswith("lua.auth"):
+                if action in ("allow", "accept") and it.is_listed:
+                    has_exceptions = True
+                    admitted.update(it.listed)
+                elif action == "auth" or action.startswith("lua.auth"):
                     yield HostGuard(
                         it.hosts,
                         Guard(
@@ -353,7 +361,11 @@ class _Frontend:
                 elif (action in _REFUSALS and it.is_plain) or (
                     action in (*_REFUSALS, "redirect", "return") and it.is_listed is False
                 ):
-                    yield HostGuard(it.hosts, Guard(it.path, is_restricted=True))
+                    is_closed = it.is_plain and not has_exceptions
+                    audience = (
+                        Audience.NOBODY if is_closed else audience_of((*admitted, *it.listed))
+                    )
+                    yield HostGuard(it.hosts, Guard(it.path, is_restricted=True, audience=audience))
 
     def _matches(self, words: list[str], *, is_tls: bool) -> Iterator[_Condition]:
         """Yield each alternative of the condition in ``words``, once for each of its paths."""
@@ -362,7 +374,7 @@ class _Frontend:
         is_inverted = "unless" in words
         for text in [" ".join(alternatives)] if is_inverted else alternatives:
             hosts, paths, is_plain = list[str](), list[str](), True
-            is_listed, is_limit = None, False
+            is_listed, is_limit, listed = None, False, list[str]()
             for sign, inline, name in re.findall(r"(?:(!) ?)?(?:\{ ([^{}]*) \}|(\S+))", text):
                 is_negated = bool(sign) != is_inverted
                 tests = [
@@ -384,11 +396,14 @@ class _Frontend:
                         is_limit |= bool(re.match(r"sc\d?_|src_", fetch))
                         if _CLIENT.fullmatch(fetch) or fetch == "LOCALHOST":
                             is_listed = is_listed or not is_negated
+                            # A file is not read, because it may list whole countries.
+                            listed += ALL_CLIENTS if "-f" in values else (fetch, *values)
             else:
                 # A limit from which some addresses are exempt reserves no path for them.
                 is_listed = None if is_limit else is_listed
                 yield from (
-                    _Condition(tuple(hosts), it, is_plain, is_listed) for it in paths or ["/"]
+                    _Condition(tuple(hosts), it, is_plain, is_listed, tuple(listed))
+                    for it in paths or ["/"]
                 )
 
     def _values(self, words: list[str]) -> list[str]:

@@ -8,6 +8,8 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
+from engine.topology.proxy.audience import Audience
+
 MAX_LOCATIONS = 256
 """The limit for the rules that are read for one virtual host."""
 CERTIFICATE_SUFFIXES = (".crt", ".pem", ".cer", ".cert", ".key")
@@ -73,6 +75,8 @@ class Location(msgspec.Struct, frozen=True):
     """The regular expression for its paths, if ``path`` only describes them."""
     skips_patterns: bool = False
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
+    audience: Audience = Audience.LISTED
+    """The clients that it admits, if it is restricted."""
 
 
 UNREAD_PATHS = Location("other paths", RouteKind.RESPONSE, is_restricted=True, pattern="^/.")

@@ -4,10 +4,12 @@ Conditions are evaluated for an arbitrary outside client, which tells an allow l
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from itertools import takewhile
 from typing import NamedTuple
 
 from engine.topology.patterns import search_pattern
+from engine.topology.proxy.audience import Audience, audience_of
 from engine.topology.proxy.directives import Directive
 from engine.topology.proxy.model import ALL_CLIENTS, MAX_LOCATIONS
 
@@ -20,7 +22,9 @@ _CLIENT = re.compile(
     r"|http_(?:x_forwarded_for|x_real_ip|cf_connecting_ip|cf_ipcountry)"
 )
 _LOGINS = ("auth_basic", "auth_request", "auth_jwt", "auth_pam", "auth_ldap", "auth_digest", "auth_gss")  # fmt: skip
-_SWITCHES = frozenset({*_LOGINS, *(f"{it}_cache" for it in ("proxy", "fastcgi", "uwsgi", "scgi"))})
+_SWITCHES = frozenset(
+    {"satisfy", *_LOGINS, *(f"{it}_cache" for it in ("proxy", "fastcgi", "uwsgi", "scgi"))}
+)
 
 
 class NginxAccess(NamedTuple):
@@ -28,12 +32,21 @@ class NginxAccess(NamedTuple):
 
     values: Mapping[str, str | None] = {}
     """The variables for an outside client. None is a value that depends on the request."""
-    by_address: frozenset[str] = frozenset()
-    """The variables that depend on the client's address."""
+    by_address: Mapping[str, frozenset[str]] = {}
+    """The variables that depend on the client's address, with the texts that it is compared to."""
     switches: Mapping[str, str] = {}
     has_allow_list: bool = False
     has_address_condition: bool = False
     is_internal: bool = False
+    list_audience: Audience = Audience.LISTED
+    condition_audience: Audience = Audience.LISTED
+
+    @property
+    def audience(self) -> Audience:
+        admits_users = self.needs_login and self.switches.get("satisfy") == "any"
+        if self.has_allow_list and not admits_users:
+            return max(self.list_audience, self.condition_audience)
+        return self.condition_audience
 
     @property
     def is_restricted(self) -> bool:
@@ -61,7 +74,12 @@ class NginxAccess(NamedTuple):
         )
         if rules := [it for it in own if it.name in ("allow", "deny")]:
             general = (it.name for it in rules if it.arguments[0] in ALL_CLIENTS)
-            found = found._replace(has_allow_list=next(general, "") == "deny")
+            reached = takewhile(lambda it: it.arguments[0] not in ALL_CLIENTS, rules)
+            allowed = [it.arguments[0] for it in reached if it.name == "allow"]
+            found = found._replace(
+                has_allow_list=next(general, "") == "deny",
+                list_audience=audience_of(allowed) if allowed else Audience.NOBODY,
+            )
         tables = [it for it in own if it.name in ("geo", "map")][:MAX_LOCATIONS]
         for it in tables * MAX_CHAINED_MAPS:  # A table may use one that follows it.
             found = found.after_table(it)
@@ -72,6 +90,12 @@ class NginxAccess(NamedTuple):
     def _uses_address(self, text: str) -> bool:
         return any(it in self.by_address or _CLIENT.fullmatch(it) for it in _VARIABLE.findall(text))
 
+    def _compared(self, text: str) -> frozenset[str]:
+        """Return ``text`` and the texts on which its variables depend."""
+        return frozenset({text}).union(
+            *(self.by_address.get(it, ()) for it in set(_VARIABLE.findall(text)))
+        )
+
     def _value(self, text: str) -> str | None:
         parts = _VARIABLE.split(text)
         for at in range(1, len(parts), 2):
@@ -81,9 +105,13 @@ class NginxAccess(NamedTuple):
             parts[at] = value
         return "".join(parts)[:MAX_VALUE_CHARS]
 
-    def _with(self, variable: str, value: str | None, source: str) -> "NginxAccess":
+    def _with(
+        self, variable: str, value: str | None, source: str, keys: Iterable[str] = ()
+    ) -> "NginxAccess":
         name = variable.removeprefix("$")
-        names = self.by_address | {name} if self._uses_address(source) else self.by_address
+        names = self.by_address
+        if self._uses_address(source):
+            names = {**names, name: self._compared(source).union(keys, names.get(name, ()))}
         return self._replace(values={**self.values, name: value}, by_address=names)
 
     def after_table(self, table: Directive) -> "NginxAccess":
@@ -98,8 +126,9 @@ class NginxAccess(NamedTuple):
             or (it.name.startswith("~") and search_pattern(it.name.lstrip("~*"), key or ""))
         )
         value = None if key is None else self._value(next(matching, default))
+        keys = [" ".join(it.name for it in entries if "".join(it.arguments) != default)]
         results = (it for each in entries for it in each.arguments)
-        return self._with(table.arguments[-1], value, " ".join((source, *results)))
+        return self._with(table.arguments[-1], value, " ".join((source, *results)), keys)
 
     def after_set(self, words: list[str]) -> "NginxAccess":
         """Return the rules after a ``set`` directive."""
@@ -118,7 +147,8 @@ class NginxAccess(NamedTuple):
         if self._uses_address(text) and (
             (refuses and holds is not False) or (admits and not holds)
         ):
-            return found._replace(has_address_condition=True)
+            audience = max(self.condition_audience, audience_of(self._compared(text)))
+            return found._replace(has_address_condition=True, condition_audience=audience)
         return found
 
     def _holds(self, condition: str) -> bool | None:

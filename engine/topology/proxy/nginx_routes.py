@@ -164,6 +164,7 @@ def _passed_to(location: Location, target: Location | None) -> Location:
         path=location.path,
         directory=directory,
         is_restricted=location.is_restricted or target.is_restricted,
+        audience=max(location.audience, target.audience),
         needs_login=location.needs_login or target.needs_login,
         upstream_path=target.upstream_path or location.upstream_path,
         skips_patterns=location.skips_patterns,
@@ -182,6 +183,7 @@ def _with_rules(location: Location, scope: _Scope) -> Location:
     return replace(
         location,
         is_restricted=scope.access.is_restricted,
+        audience=scope.access.audience,
         needs_login=scope.access.needs_login,
         upstream_path=next(rewritten, location.upstream_path),
         skips_patterns="".join(scope.block.arguments).startswith("^~"),

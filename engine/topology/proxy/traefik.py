@@ -8,6 +8,7 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
+from engine.topology.proxy.audience import Audience, audience_of
 from engine.topology.proxy.directives import ConfigSource, Directive
 from engine.topology.proxy.documents import parse_document, parse_keys
 from engine.topology.proxy.guards import Guard
@@ -164,6 +165,10 @@ class _Routing:
                 is_restricted=any(
                     {*_listed(it, "sourcerange")}.isdisjoint(ALL_CLIENTS) for it in lists
                 ),
+                audience=max(
+                    (audience_of(_listed(it, "sourcerange")) for it in lists),
+                    default=Audience.LISTED,
+                ),
                 needs_login=any(map(used.blocks, ("basicauth", "digestauth", "forwardauth"))),
                 is_cached=any(
                     re.search("cache|souin", it.name) for it in used.at("plugin").children
@@ -228,8 +233,16 @@ def _hosts(static: Directive, routing: _Routing, directory: str) -> Iterator[Vir
                     HostRule(hosts, Location(path, RouteKind.REDIRECT) if redirects else own_route)
                 )
                 if path.startswith(_BY_ADDRESS):
+                    audience = audience_of(re.findall(r"ClientIP\([^()]*", router.value("rule")))
                     guards.append(
-                        HostGuard(hosts, Guard(path.removeprefix(_BY_ADDRESS), is_restricted=True))
+                        HostGuard(
+                            hosts,
+                            Guard(
+                                path.removeprefix(_BY_ADDRESS),
+                                is_restricted=True,
+                                audience=audience,
+                            ),
+                        )
                     )
                 if options.lower().partition("@")[0] in routing.verifying:
                     verified.update(it.lower() for it in hosts or [""])

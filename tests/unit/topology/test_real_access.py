@@ -1,10 +1,12 @@
 """Each real proxy refuses an outside client exactly where the model of its configuration predicts."""
 
 import http.client
+import re
 from contextlib import closing
 
 import pytest
 
+from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.routing import route_for
 from tests.unit.topology.test_real_proxies import MODULES, NGINX, wait_until
@@ -91,8 +93,12 @@ def status(port, path):
 
 
 @pytest.mark.parametrize("command", SERVERS, ids=lambda it: it.split()[0])
-def test_the_model_predicts_who_is_refused(command, tmp_path, values):
-    with running((command, *SERVERS[command]), tmp_path, values) as server:
+@pytest.mark.parametrize(
+    ("admitted", "audience"), [("127.0.0.1", Audience.LOOPBACK), ("10.1.2.3", Audience.LISTED)]
+)
+def test_the_model_predicts_who_is_refused(command, admitted, audience, tmp_path, values):
+    files = (re.sub(r"(?<!bind )127\.0\.0\.1(?!:)", admitted, it) for it in SERVERS[command])
+    with running((command, *files), tmp_path, values) as server:
         wait_until(lambda: server.poll() is not None or status(values["PORT"], "/") == 200)
         assert {it: status(values["PORT"], it) for it in STATUSES} == STATUSES
         [host] = (it for it in config_of_processes([server.pid]).hosts if it.name_patterns)
@@ -102,3 +108,4 @@ def test_the_model_predicts_who_is_refused(command, tmp_path, values):
         for path, it in routes.items()
     } == STATUSES
     assert (routes["/moved/"].protocol, routes["/moved/"].upstream_path) == ("http", "/other/")
+    assert {it.audience for it in routes.values() if it.is_restricted} == {audience}

@@ -136,6 +136,9 @@ def server(tmp_path, monkeypatch):
         (FRONT + "location /healthz { proxy_pass OTHER; }", {"/healthz"}),
         (f"location / {{ {PRIVATE} proxy_pass OTHER; }}", set()),
         ("location / { proxy_pass OTHER/jobs/run; }", set()),
+        ("location / { proxy_pass OTHER/club; }", {"/club"}),
+        (f"allow 10.0.0.0/8; {PRIVATE} location / {{ proxy_pass OTHER/run; }}", set()),
+        ("allow 10.0.0.0/8; deny all;" + LOGIN.replace("APP; MORE", "OTHER;"), set()),
         ("location / { proxy_pass OTHER/club/; }", {"/club/"}),
         (r"location / { proxy_pass OTHER; } location ~ /\.(?!well-known) { deny all; }", {"/"}),
         (f"location / {{ return 302 /a/../%62; }} location /b {{ {PRIVATE} proxy_pass OTHER; }}", set()),
@@ -301,3 +304,19 @@ def test_an_application_may_need_the_usual_headers_of_its_proxy(server, header):
     server.app.pages["/"] = lambda it: reply(200 if it.headers[header] else 500)
     server.start(f"proxy_cache all; proxy_set_header {header} $remote_addr;" + FRONT)
     assert server.inspect().state == "up"
+
+
+def test_the_front_page_of_an_intranet_is_probed(server):
+    assert server.start(f"allow 10.0.0.0/8; {PRIVATE} {FRONT}").inspect().state == "up"
+    server.app.pages["/"] = reply(500)
+    assert server.inspect().state == "down"
+
+
+@pytest.mark.parametrize(("rule", "state"), [("", "down"), ("allow 10.0.0.0/8;", "unknown")])
+def test_a_new_rule_is_an_outage_only_if_it_admits_nobody(server, rule, state):
+    server.start().until("up")
+    server.nginx.terminate()
+    server.nginx.wait()
+    server.mapper = MapCollector()
+    server.start(f"{rule} deny all; {FRONT}").until(state)
+    assert server.inspect().state == state

@@ -12,6 +12,7 @@ from engine.core.redacted_fields import redact_fields
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.telemetry.adapters.health_probe import probe
 from engine.topology.model import Route, Site
+from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
 from engine.topology.reachable import is_private_url
 from tests.tls_sites import site
@@ -96,7 +97,8 @@ async def test_no_redirect_leads_discovery_or_the_probe_to_a_private_route(optio
 
     async with site(handle) as port, aiohttp.ClientSession() as session:
         await pages_of([proxy(Location("/a/", RouteKind.UPSTREAM, **options), port=port)])
-        routes = (Route("/a/", RouteKind.UPSTREAM, **options),)
+        callees = tuple(map(str, options["upstreams"]))
+        routes = (Route("/a/", RouteKind.UPSTREAM, callees=callees, **options),)
         mapped = Site("s", "edge", address=Address("127.0.0.1", port), routes=routes)
         result = await probe(session, f"http://127.0.0.1:{port}/", sites=[mapped])
     assert received.count("/a/b") == 2 * is_followed
@@ -124,3 +126,13 @@ def test_a_route_stays_private_on_a_map_whose_secrets_are_masked(form):
     sites = redact_fields([Site("a.test", "edge", ("a.test",), routes=(route,))])
     assert is_private_url(sites, f"http://a.test{path}")
     assert not is_private_url(sites, "http://a.test/hook/help")
+
+
+@pytest.mark.parametrize("audience", Audience)
+@pytest.mark.parametrize("target", ["81/", "81/health", "7000/", "7000/health"])
+def test_a_front_page_for_the_server_itself_and_its_backend_get_no_request(audience, target):
+    edge = proxy(Location("/", RouteKind.UPSTREAM, AT_APP, is_restricted=True, audience=audience))
+    services = [with_known_http(it, [APP, edge], {}) for it in (APP, edge)]
+    assert may_request(services, f"http://127.0.0.1:{target}", "") is (
+        audience is not Audience.LOOPBACK
+    )
