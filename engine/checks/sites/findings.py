@@ -1,5 +1,6 @@
 """Turns the histories of probes into findings, and into the health of sites. No I/O."""
 
+import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -11,12 +12,13 @@ from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Site
+from engine.topology.model import Route, Site
 from engine.topology.reachable import is_script_handler
 
 REMOVED_AFTER_MS, REMOVED_UNTIL_MS = 30_000, 86_400_000
 BACKEND_LEAVES_MS = 120_000
 """How long a removed site's warning waits for its stopped backends to leave the fleet."""
+_CONDITIONAL_FRONT = re.compile(r"rule \d+: /")
 Page = tuple[PageTarget, ProbeHistory]
 
 
@@ -47,9 +49,23 @@ def is_minor(page: Page, pages: Sequence[Page]) -> bool:
     ]
     if (route.is_restricted and not own) or route.path.startswith("internal"):
         return True
+    # A rule that takes all paths under a condition, as for a standby, may never apply.
+    is_unused = not history.has_worked or _CONDITIONAL_FRONT.fullmatch(route.path)
+    if is_unused and not own and _has_other_application(pages[0], route):
+        return True
     # The proxy may not have loaded the configuration that names this address.
     is_served = any(it.is_complete and it.status == 200 for it in own) and not route.is_cached
     return not history.has_worked and (is_served or is_script_handler(route))
+
+
+def _has_other_application(front: Page, route: Route) -> bool:
+    """Check whether a site's first page has an application that does not need ``route``, and is not down."""
+    target, history = front
+    if history.result is None or history.is_down or target.is_connection:
+        return False
+    used = [it for it in (target.route, target.after(history.result.hops).route) if it]
+    is_needed = any(it.upstreams == route.upstreams or it.path == route.path for it in used)
+    return not is_needed and any(it.upstreams or it.is_embedded for it in used)
 
 
 def deciding_page(pages: Sequence[Page], *, once: bool = False) -> Page | None:

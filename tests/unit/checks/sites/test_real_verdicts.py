@@ -320,3 +320,14 @@ def test_a_new_rule_is_an_outage_only_if_it_admits_nobody(server, rule, state):
     server.mapper = MapCollector()
     server.start(f"{rule} deny all; {FRONT}").until(state)
     assert server.inspect().state == state
+
+
+def test_a_leftover_route_is_a_warning_beside_a_working_application(server):
+    server.start(FRONT + "location /old/ { proxy_pass OTHER; }").other.close()
+    assert server.inspect().state == server.walk.state == "unknown"
+    [found] = server.result.findings
+    assert found.severity is FindingSeverity.WARNING
+    assert "route /old/" in found.summary
+    assert f":{server.other.server_port}" in found.summary
+    server.app.close()
+    assert server.inspect().state == "down"

@@ -4,6 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.sites.browsing import visit_page
+from engine.checks.sites.findings import is_minor
+from engine.checks.sites.history import ProbeHistory, ProbeResult
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import backend_targets, page_targets
 from engine.checks.traffic.formats import Request
@@ -92,3 +94,11 @@ def test_a_limit_of_the_probe_is_no_failure(fault):
     result = visit_page(page_targets(SITE, ())[0], lambda _: PageReply(fault=fault))
     assert result.why_unchecked
     assert (result.is_failure, result.is_missing) == (False, False)
+
+
+@pytest.mark.parametrize(("path", "is_standby"), [("rule 1: /", True), ("/cart/", False)])
+def test_only_a_standby_may_stop_without_an_outage(path, is_standby):
+    site = replace(SITE, routes=(FRONT, Route(path, RouteKind.UPSTREAM, (Address("::1", 2),))))
+    front = page_targets(site, ())[0], ProbeHistory(result=ProbeResult("", is_complete=True))
+    stopped = backend_targets(site)[1], ProbeHistory(has_worked=True, is_down=True)
+    assert is_minor(stopped, [front, stopped]) is is_standby
