@@ -16,6 +16,7 @@ from engine.cli import CommandError
 from engine.cli.edited_settings import validate_settings_text, write_settings_text
 from engine.cli.prometheus_access import add_access_arguments, prometheus_access
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.redacted_output import reveal
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -187,7 +188,8 @@ def run(args: argparse.Namespace) -> int:
     if args.rights:
         from engine.config.discovery.permissions import permissions_text
 
-        _print_lines(permissions_text(found.services, getpass.getuser(), _watched(args, found)))
+        text = permissions_text(found.services, getpass.getuser(), _watched(args, found))
+        _print_lines(reveal(text))
         return 0
     if args.keep:
         # Imported late because it loads the whole engine, which is slower than everything else

@@ -9,6 +9,7 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.cli.own_container import DOCKER_RUN_OPTIONS, HostView, current_host_view
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.redacted_output import reveal
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.container_files import (
     PROJECT,
@@ -153,7 +154,7 @@ def _without_namespace(kubectl: Sequence[str]) -> Sequence[str]:
 
 
 def _agreed(file: Path, text: str, question: str, questions: TerminalPrompter) -> bool:
-    print(f"\n{file}:\n\n{text}", flush=True)
+    print(f"\n{file}:\n\n{reveal(text)}", flush=True)
     agreed = questions.agreed(question, default=True)
     if not agreed:
         print("nothing was installed")

@@ -20,6 +20,7 @@ from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
 from engine.cli.program import PACKAGE
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.redacted_output import reveal
 from engine.cli.unit_files import (
     GROUPS,
     USER,
@@ -81,7 +82,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
         require_no_linked_data(paths)
     units = _system_units(config, paths) if is_root else [_user_unit(config)]
     for unit in units:
-        print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
+        print(f"\n{unit.file}:\n\n{reveal(unit.text)}", flush=True)
     new_user = is_root and not _has_user()
     more = f"unprivileged system users ({USER}, {user_name(paths, '*')}) and " if is_root else ""
     for finding in replaceable_files([MAIN, Path(sys.executable), config]) if is_root else ():
@@ -169,7 +170,7 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
     # The unit's home directory may differ from this command's, as after ``sudo -E``.
     variables = dict(_unit_environment()) | {"XDG_STATE_HOME": str(folder.parent.parent.parent)}
     text = unit_text(argv, "root" if is_root else "", variables)
-    print(f"\n{unit}:\n\n{text}", flush=True)
+    print(f"\n{unit}:\n\n{reveal(text)}", flush=True)
     if not questions.agreed(
         "Create this service, and start it now and at every boot?", default=True
     ):

@@ -39,9 +39,9 @@ class _RedactingStream:
 
 
 def reveal(secret: str) -> str:
-    """Let the running command print ``secret``, which the user needs, and return it."""
+    """Let the running command print ``secret``, or a file that must stay exact, and return it."""
     output = cast("object", sys.stdout)
-    if isinstance(output, _RedactingStream):
+    if secret and isinstance(output, _RedactingStream):
         output.revealed.add(secret)
     return secret
 

@@ -36,11 +36,25 @@ _PUBLIC = re.compile(
     r"|\W?https?://\S+\.[\da-f]{32}\W*"
     r"|\W?https://(?:[\w-]+\.)*(?:notion\.(?:so|site)|docs\.google\.com|console\.aws\.amazon\.com)/\S*"
 )
-_FILE_ROOTS = "var|etc|srv|opt|usr|home|root|tmp|run|mnt|media|proc|sys|dev|nix|snap|lib|data|backups?|private"
+_FILE_ROOTS = "var|etc|srv|opt|usr|home|root|tmp|run|mnt|media|proc|sys|dev|nix|snap|lib|data|backups?|private|www|nfs|aws"
 _ROUTE_START = re.compile(
     rf"(?:https?|wss?)://[^/]*|^\W?(?:[\w-]+\.)+\w+(?::\d+)?(?=/)|^[\w-]+:\d+(?=/)"
     rf"|^(?:\w+=)?[^\w/.~]*(?:~\W{{0,2}}\^)?(?=/(?!(?:{_FILE_ROOTS})/))"
 )
+_BEFORE_FILE = re.compile(
+    r"(?:\b(?:setfacl|chmod|chgrp|chown)(?: -\w+)* [\w:,+=.@-]+"
+    r"|\b(?:namei|ls|du|df|mkdir|tail)(?: -[\w=-]+(?: \d+)?)+|\bgit -C|\becho 'a\+) '?\Z"
+)
+"""The start of a printed command whose next word is a file, and no route."""
+_GENERATED_NAME = re.compile(
+    r"(?=[A-Za-z\d]{0,8}[g-z])[A-Za-z][A-Za-z\d]{0,240}[A-Za-z]\d{0,2}[\dA-F]{8}"
+)
+"""A logical id of the AWS CDK, which ends with a hash."""
+_SECRET_NAME = re.compile(
+    r"""(?<![\w-])[Ss]ecret["']?: ?["']?[a-z]+(?:[-/.][a-z]+)+-v?\d{1,2}\.?"""
+    r"|(?<=\d{12}:)secret:\S+"
+)
+"""The versioned name or the ARN of a stored secret, as opposed to its value."""
 _SEGMENT = re.compile(rf"[\w+-]{{{MIN_ROUTE_KEY_CHARS},}}")
 _BEFORE_ID = re.compile(
     r"(?:/(?:commits?|tree|blobs?|compare|releases?|containers?|volumes|overlay2|pods|traces?"
@@ -66,8 +80,13 @@ def _redacted(text: str) -> str:
     if "@" in text or "?" in text:
         text = mask_url_passwords(text)
     text = mask_credentials(text, _may_be_password)
-    text = _LABELLED.sub(lambda it: it[1] + MASK if _may_be_password(it[2]) else it[0], text)
+    text = _LABELLED.sub(_without_value, text)
     return _WORD.sub(_without_keys, text)
+
+
+def _without_value(match: re.Match[str]) -> str:
+    is_name = _SECRET_NAME.fullmatch(match.string, *match.span())
+    return match[1] + MASK if not is_name and _may_be_password(match[2]) else match[0]
 
 
 def _is_json(text: str) -> bool:
@@ -79,6 +98,8 @@ def _is_json(text: str) -> bool:
 
 def _redacted_literal(match: re.Match[str]) -> str:
     label, text = match[1] or "", json.loads(match[2])
+    if _SECRET_NAME.fullmatch(match[0][1:-1]):
+        return match[0]
     shown = MASK if label and " " not in text and _may_be_password(text) else redact_output(text)
     return match[0] if shown == text else label + json.dumps(shown)
 
@@ -98,12 +119,15 @@ def _may_be_password(value: str) -> bool:
 def _without_keys(match: re.Match[str]) -> str:
     """Mask the random parts of a word. Outside a route, those in one case are ids and generated names."""
     word = match[0]
-    if _PUBLIC.fullmatch(word):
+    start = match.start()
+    is_file = word[0] == "/" and _BEFORE_FILE.search(match.string, max(0, start - 96), start)
+    if is_file or _PUBLIC.fullmatch(word):
         return word
     route = _ROUTE_START.search(word) if "/" in word else None
 
     def masked(it: re.Match[str]) -> str:
-        is_key = any(map(is_mixed_case_noise, _RUN.findall(it[0])))
+        runs = (run for run in _RUN.findall(it[0]) if not _GENERATED_NAME.fullmatch(run))
+        is_key = any(map(is_mixed_case_noise, runs))
         if route and not is_key and it.start() >= route.end():
             is_id = _BEFORE_ID.search(word, max(0, it.start() - 16), it.start())
             is_key = not (is_id or _ASSET.match(word, it.end())) and _is_route_key(it[0])

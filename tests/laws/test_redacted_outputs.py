@@ -19,7 +19,7 @@ import structlog
 from engine.assistant.mcp_tools.results import tool_result
 from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
 from engine.cli import status
-from engine.cli.redacted_output import reveal
+from engine.cli.redacted_output import redacted_output, reveal
 from engine.core.clock import SystemClock
 from engine.core.process.logging_setup import logging_to
 from engine.core.redacted_fields import FieldRedactor
@@ -238,6 +238,12 @@ def test_identifiers_and_commands_survive():
             f"arn:aws:ecs:eu-west-1:1:task/shop/{unique.hex} /assets/app-{unique.hex}.js",
             f"registry.test/shop2:{commit} registry.test/shop:v1.2-{commit}",
             "registry.test/auth-token:v1.24.3 http://auth-token:8080/health",
+            f"setfacl -P -m u:www-data:x,m::rx /sites/{unique}/run && chmod g+x '/web/{name}/a b'",
+            f"namei -l /tank/{commit}/app.ini /www/{unique}/run",
+            f"Shop-ApiLBSGv2TaskDef{commit[:8].upper()}-Xk3Pq9ZrT1bW",
+            f"/aws/lambda/Shop-ApiFn{commit[:8].upper()}-Xk3Pq9ZrT1bW",
+            "secret: db-credentials-v2 arn:aws:secretsmanager:eu-west-1:123456789012:secret:db-Ab3dEf",
+            '{"secret": "db-credentials-v2"}',
             b64encode(digest).decode(),
             b64encode(digest * 2).decode(),
             "docker exec -u root:root db mysql -p --password-file /etc/db1 --token $TOKEN2",
@@ -254,3 +260,20 @@ def test_a_label_also_marks_a_secret_in_a_whole_json_document():
         "a": "b12345",
     }
     assert json.loads(redact_output(json.dumps(fields))) == fields | {"db_password": "<secret>"}
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["password: blue-horse-42", "client_secret: blue-horse-v2", f"ls -l /a && curl /in/{HEX * 2}"],
+)
+def test_a_secret_that_resembles_a_name_or_a_file_is_masked(text):
+    assert redact_output(text).endswith("<secret>")
+
+
+def test_generated_files_and_the_output_of_deploy_stay_exact(capsys):
+    text = f"[Service]\nReadWritePaths=/pool/{HEX * 2}\n"
+    with redacted_output("engine.cli.connect"):
+        sys.stdout.write(reveal("") + reveal(text))
+    with redacted_output("infra.cli"):
+        sys.stdout.write(text)
+    assert capsys.readouterr().out == 2 * text != 2 * redact_output(text)
