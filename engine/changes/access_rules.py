@@ -95,6 +95,13 @@ _REFERENCE = re.compile(r"(?:include\w*|import|use|\w+_backend|\S*middlewares)(?
 _GUARD_NAME = _names(r"o?auth(?:elia|entik)?|sso|allow|deny|acl|maintenance|(?:allow|white)_list")
 _CONDITION = re.compile(r"(?:if|else|limit|require)\w*(?: |$)")
 _NAME = re.compile(r"@?[\w*/-]+")
+_SITE_BLOCK = re.compile(r"server$|virtual_?host |(?:https?://)?(?:[\w*-]+(?:\.[\w-]+)+|\w*:\d+)")
+_SITE_NAME = re.compile(r"(?:server_?name|listen) ")
+_LISTED_CLIENT = re.compile(
+    rb"(?m)^[ \t]*+((?:\d{1,3}(?:\.\d{1,3}){3}|[\da-fA-F]{0,4}:[\da-fA-F]{0,4}:[\da-fA-F:]*+)[\d./-]*+)"
+    rb"""(?:[ \t]++("[^"\n]*+"|[^\s;]++)[ \t]*+;|[ \t\r]*+(?:#|$))"""
+)
+"""A line of a file that a ``geo`` block includes, or of a plain list of addresses."""
 
 
 def has_restriction(content: bytes) -> bool:
@@ -116,13 +123,53 @@ def lifts_restriction(current: bytes, saved: bytes, includes: Collection[str] = 
     )
     added, removed = Counter(now) - Counter(then), Counter(then) - Counter(now)
     return (
-        any(it.effect is not _Effect.ADMITS for it in added)
-        or any(it.effect is not _Effect.RESTRICTS for it in removed)
+        _is_stricter(added, removed)
         or (not (added or removed) and now != then)  # The first rule that matches decides.
+        or _moves_rule(new, old, effects)
+        or set(_LISTED_CLIENT.findall(current)) != set(_LISTED_CLIENT.findall(saved))
         or _shadows_login(now, added)
         or (bool(old) and _drops_root(new) and not _drops_root(old))
         or (bool(current and saved) and _listens_wider(_listen_hosts(new), _listen_hosts(old)))
     )
+
+
+def _is_stricter(added: Collection[_Rule], removed: Collection[_Rule]) -> bool:
+    return any(it.effect is not _Effect.ADMITS for it in added) or any(
+        it.effect is not _Effect.RESTRICTS for it in removed
+    )
+
+
+def _moves_rule(
+    new: Sequence[Statement], old: Sequence[Statement], effects: dict[Statement, _Effect | None]
+) -> bool:
+    """Check whether a virtual host has become stricter, although the file has the same rules."""
+    headers = {at for it in effects for at in it.parents if _SITE_BLOCK.match(at)}
+    now, then = (_rules_by_site(it, headers, effects) for it in (new, old))
+    # Renamed hosts are compared as one, so that the undo of a mistyped name needs no approval.
+    shared = now.keys() & then.keys()
+    pairs = [(now.pop(it), then.pop(it)) for it in shared]
+    pairs.append((sum(now.values(), Counter[_Rule]()), sum(then.values(), Counter[_Rule]())))
+    return any(_is_stricter(after - before, before - after) for after, before in pairs)
+
+
+def _rules_by_site(
+    statements: Sequence[Statement],
+    headers: Collection[str],
+    effects: dict[Statement, _Effect | None],
+) -> dict[frozenset[str], Counter[_Rule]]:
+    """Group the rules by their virtual host. Each ends where the next begins, because a brace may be missing."""
+    sites = [(set[str](), list[_Rule]())]
+    for it in statements:
+        if it.text in headers:
+            sites.append(({it.text}, []))
+        elif _SITE_NAME.match(it.text):
+            sites[-1][0].add(it.text)
+        if effect := effects[it]:
+            sites[-1][1].append(_Rule(effect, _scope(it.parents), it.text))
+    found: dict[frozenset[str], Counter[_Rule]] = {}
+    for names, rules in sites:
+        found.setdefault(frozenset(names), Counter()).update(rules)
+    return found
 
 
 def _scope(parents: tuple[str, ...]) -> tuple[str, ...]:

@@ -177,3 +177,38 @@ def test_an_undo_that_may_lose_data_needs_approval(access, text, risks):
 def test_a_nested_rule_belongs_to_the_path_around_it(form):
     assert lifts_restriction(form % b"/staff", form % b"/staff/pay")
     assert not lifts_restriction(b"location /unclosed {\n" + form % b"/staff", form % b"/staff")
+
+
+@pytest.mark.parametrize(
+    ("site", "rule"),
+    [
+        (b"server { server_name %b; location /ops { %b } }\n", b"deny all;"),
+        (
+            b"<VirtualHost *:80>\nServerName %b\n<Location />\n%b\n</Location>\n</VirtualHost>\n",
+            b"Require local",
+        ),
+        (b"%b {\nhandle /ops {\n%b\n}\n}\n", b"abort"),
+    ],
+)
+def test_a_rule_belongs_to_its_virtual_host(site, rule):
+    saved = site % (b"a.test", rule) + site % (b"b.test", b"")
+    assert lifts_restriction(site % (b"a.test", b"") + site % (b"b.test", rule), saved)
+    assert lifts_restriction(site % (b"a.test", b"") + site % (b"c.test", rule), saved)
+    assert not lifts_restriction(saved.replace(b"a.test", b"typo.test"), saved)
+    assert not lifts_restriction(site % (b"new.test", b"") + saved, saved)
+
+
+@pytest.mark.parametrize(
+    ("line", "is_rule"),
+    [
+        (b"192.0.2.0/24 1;", True),
+        (b"2001:db8::/32 banned; # a", True),
+        (b"192.0.2.7", True),
+        (b"# 192.0.2.7 1;", False),
+        (b"10.0.0.5 db", False),
+        (b"server 10.0.0.5;", False),
+    ],
+)
+def test_a_line_in_a_bare_list_of_clients_is_a_rule(line, is_rule):
+    saved = b"198.51.100.1 1;\n"
+    assert lifts_restriction(saved + line, saved) is is_rule
