@@ -5,9 +5,10 @@ from functools import partial
 
 import pytest
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.coverage import coverage_of
 from engine.checks.datastores.settings import DatastoreConfig
+from engine.checks.host.read.dns import MAX_SERVICES, DnsCollector
 from engine.checks.mapping.coverage import site_gaps, unmapped_servers
 from engine.checks.model import CollectorStatus
 from engine.checks.printing import InspectionStatus, overall_status
@@ -154,3 +155,12 @@ def test_settings_that_match_nothing_are_reported():
         "changes.files",
         "checks.expendable",
     ]
+
+
+def test_the_services_beyond_the_limit_of_the_dns_check_are_reported(monkeypatch):
+    monkeypatch.setattr("engine.checks.host.read.dns.called_hosts", lambda _: {})
+    services = (ServiceTarget(name=f"s{it}", pids=(os.getpid(),)) for it in range(MAX_SERVICES + 3))
+    result = DnsCollector().collect(CheckContext(now_ms=1, services=tuple(services), once=True))
+    [gap] = result.unavailable
+    assert (gap.name, gap.is_omission) == (f"DNS of s{MAX_SERVICES} and 2 more", True)
+    assert not result.empty_reason

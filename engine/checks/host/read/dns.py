@@ -2,7 +2,7 @@
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
@@ -37,7 +37,8 @@ class DnsCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Look up the names of all running services, each service in a thread of its own."""
-        running = [it for it in context.services if it.pids][:MAX_SERVICES]
+        running = [it for it in context.services if it.pids]
+        running, skipped = running[:MAX_SERVICES], running[MAX_SERVICES:]
         names = {it.name for it in context.services}
         self._resolved = {key for key in self._resolved if key[0] in names}
         self._unused = {key: it for key, it in self._unused.items() if key[0] in names}
@@ -63,7 +64,7 @@ class DnsCollector(Collector):
         )
         return CollectorResult(
             self._lasting.apply(found, context.now_ms, once=context.once),
-            empty_reason="" if lookups else "no host name in the services' variables",
+            empty_reason="" if lookups or skipped else "no host name in the services' variables",
             unavailable=tuple(
                 CollectorStatus(
                     name=f"DNS of {it}",
@@ -73,8 +74,19 @@ class DnsCollector(Collector):
                     permission="root",
                 )
                 for it in denied
-            ),
+            )
+            + tuple(self._omissions(skipped)),
         )
+
+    def _omissions(self, skipped: Sequence[ServiceTarget]) -> Iterator[CollectorStatus]:
+        if skipped:
+            others = f" and {len(skipped) - 1} more" if skipped[1:] else ""
+            yield CollectorStatus(
+                name=f"DNS of {skipped[0].name}{others}",
+                checks=self.checks,
+                error=f"only the names of the first {MAX_SERVICES} running services are looked up",
+                is_omission=True,
+            )
 
     def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
         pid = service.pids[0]
