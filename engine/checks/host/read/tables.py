@@ -122,17 +122,29 @@ def _used_share_of_tasks(cgroup: str) -> float:
 
 
 def _tasks(context: CheckContext) -> Iterator[TableUsage]:
+    """Yield each service's fullest limit. That of a slice is the host's, unless one service uses most of it."""
+    shared, attributed = set[str](), set[str]()
     for own, service in own_cgroups(context.services, "pids").items():
-        cgroup = max(with_parents(own), key=_used_share_of_tasks)
-        yield TableUsage(
-            check=tables.SERVICE_TASKS.id,
-            name="tasks",
-            entries="processes and threads" + f" in {cgroup.rpartition('/')[2]}" * (cgroup != own),
-            used=proc.number(f"{cgroup}/pids.current"),
-            limit=proc.number(f"{cgroup}/pids.max"),
-            command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
-            service=service,
-        )
+        used, parents = proc.number(f"{own}/pids.current"), with_parents(own)[1:]
+        dominated = [it for it in parents if 2 * used > proc.number(f"{it}/pids.current")]
+        shared.update(parents)
+        attributed.update(dominated)
+        cgroup = max((own, *dominated), key=_used_share_of_tasks)
+        yield _task_usage(cgroup, service, is_parent=cgroup != own)
+    yield from (_task_usage(it, "", is_parent=True) for it in sorted(shared - attributed))
+
+
+def _task_usage(cgroup: str, service: str, *, is_parent: bool) -> TableUsage:
+    where = f" in {cgroup.rpartition('/')[2]}" * is_parent
+    return TableUsage(
+        check=(tables.SERVICE_TASKS if service else tables.KERNEL_TABLE).id,
+        name="tasks" if service else f"tasks{where}",
+        entries=f"processes and threads{where}",
+        used=proc.number(f"{cgroup}/pids.current"),
+        limit=proc.number(f"{cgroup}/pids.max"),
+        command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
+        service=service,
+    )
 
 
 def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
