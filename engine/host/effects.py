@@ -79,8 +79,11 @@ _PROGRAMS = {
     ProgramTest.STACK_DUMP: re.compile(r"docker|jcmd|py-spy"),
     ProgramTest.ACCOUNT_SETUP: re.compile(r"docker|rabbitmqctl"),
 }
+_ROUTE_QUERY = re.compile(r"ip (?:-[46] )?route (?:get|show) ")
 
 
 def is_declared(test: ProgramTest, argv: Sequence[str]) -> bool:
     """Check whether ``test`` covers the program. A service's own program never is covered."""
+    if test is ProgramTest.SYSTEM_QUERY and _ROUTE_QUERY.match(" ".join(argv)):
+        return True
     return bool(argv and _PROGRAMS[test].fullmatch(posixpath.basename(argv[0])))

@@ -7,6 +7,8 @@ from ipaddress import ip_address
 
 import pytest
 
+from engine.changes.read.machine.firewall import program_output
+from engine.host.effects import ProgramTest, is_declared
 from engine.walk.firewall import (
     MAX_RULES,
     Packet,
@@ -292,3 +294,10 @@ def test_a_rule_before_a_containers_own_address_is_found(namespace):
     assert not (before and before.is_confirmed)
     assert (cause.is_confirmed, cause.services) == (True, ("app", "proxy"))
     assert "192.0.2.2:80" in cause.summary
+
+
+@pytest.mark.skipif(not shutil.which("ip"), reason="needs ip")
+def test_the_routes_of_the_own_network_can_be_read_but_not_changed():
+    assert "dev lo" in program_output(0, "ip", "route", "get", "127.0.0.1")
+    assert program_output(0, "ip", "-4", "route", "show", "default") is not None
+    assert not is_declared(ProgramTest.SYSTEM_QUERY, ("ip", "route", "del", "default"))
