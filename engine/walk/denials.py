@@ -57,6 +57,17 @@ def concerns(denial: Denial, target: Address) -> bool:
     return bool(denial.path) and denial.path in target.path.split("/")
 
 
+def blocks_connection(denial: Denial, target: Address) -> bool:
+    """Check whether a denial is of an operation that a connection to ``target`` needs."""
+    if not target.path:
+        needed = {"create", "connect", "name_connect"}
+    elif posixpath.basename(denial.path) == posixpath.basename(target.path):
+        return concerns(denial, target)
+    else:
+        needed = {"search"}
+    return concerns(denial, target) and not needed.isdisjoint(denial.operation.split())
+
+
 def denial_cause(service: str, denial: Denial, target: Address | None) -> Cause:
     """Describe a denial. It is confirmed if the failure is known to have needed ``target``."""
     what = denial.path or (f"port {denial.port}" if denial.port else "")

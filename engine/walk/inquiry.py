@@ -19,7 +19,7 @@ from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
-from engine.walk.denials import concerns, denial_cause
+from engine.walk.denials import blocks_connection, denial_cause
 from engine.walk.errors import (
     RELAYED,
     LoggedError,
@@ -361,7 +361,9 @@ class Inquiry:
         lines = (
             self._failure_lines(caller) if service.is_running else self._system.last_lines(caller)
         )
-        if denial := next((it for it in self._denials(caller) if concerns(it, address)), None):
+        if denial := next(
+            (it for it in self._denials(caller) if blocks_connection(it, address)), None
+        ):
             self._confined[caller, address] = denial_cause(caller, denial, address)
             return Step(step, StepResult.FAILED, f"denied by {denial.module}")
         if (error := connection_error(lines, address)) is None:

@@ -205,3 +205,21 @@ def test_sockets_logs_and_own_data_are_no_changes(host):
         os.utime(path)
     found = changed_files(host.pid, [f"{host.directory}/run"], ServiceRun([NOBODY], 0))
     assert [Path(it.path).name for it in found] == ["settings.py"]
+
+
+@pytest.mark.parametrize(
+    ("record", "address", "is_met"),
+    [
+        ("{ getattr } tclass=tcp_socket", Address("127.0.0.1", 81), False),
+        ("{ create } tclass=tcp_socket", Address("127.0.0.1", 81), True),
+        ('{ write } name="shop" tclass=dir', Address(path="/srv/shop/app.sock"), False),
+        ('{ search } name="shop" tclass=dir', Address(path="/srv/shop/app.sock"), True),
+        ('{ write } name="app.sock" tclass=sock_file', Address(path="/srv/shop/app.sock"), True),
+    ],
+)
+def test_only_a_denial_that_a_connection_meets_fails_it(host, monkeypatch, record, address, is_met):
+    audit(host, f'avc:  denied  {record} pid={host.pid} comm="cat"')
+    monkeypatch.setattr(LocalSystem, "connect", lambda *_: 0)
+    services = {"proxy": WalkedService(name="proxy", pids=(host.pid,))}
+    inquiry = Inquiry(services, LocalSystem(services, 60), Symptom(True))
+    assert bool(inquiry.connect("proxy", address)) is is_met
