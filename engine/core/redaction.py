@@ -51,7 +51,7 @@ _GENERATED_NAME = re.compile(
 )
 """A logical id of the AWS CDK, which ends with a hash."""
 _SECRET_NAME = re.compile(
-    r"""(?<![\w-])[Ss]ecret["']?: ?["']?[a-z]+(?:[-/.][a-z]+)+-v?\d{1,2}\.?"""
+    r"""(?<![\w-])(?:Secret|secret)["']?: ?["']?[a-z]+(?:[-/.][a-z]+)+-v?\d{1,2}\.?"""
     r"|(?<=\d{12}:)secret:\S+"
 )
 """The versioned name or the ARN of a stored secret, as opposed to its value."""
