@@ -18,6 +18,7 @@ from engine.topology.reachable import is_private_path, reaches_private_front, wh
 
 WEB_PORTS = frozenset({80, 443})
 _LOCAL_HOST = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|[*+]?|host\.docker\.internal")
+_API = re.compile(r"/api(?:/v\d+)?/?")
 _URL = re.compile(r"\bhttps?://(?:[^\s/@]{1,200}@)?(\[[\da-f:]+\]|[\w.*+-]{0,253}):(\d{1,5})\b")
 _LABELLED_PORT = re.compile(
     r"(?<![a-z])(?:https?|web)(?:[\s._-]{0,3}(?:server|listen\w{0,3}|started|running|on|at|port|addr\w{0,3}"
@@ -83,16 +84,16 @@ def with_known_http(
 
 
 def _is_public_http(route: Location) -> bool:
-    """Check whether a route speaks HTTP to more than a private hook, which may act on any request."""
-    return route.protocol in ("", "http", "https") and (
-        not route.is_restricted or (route.path == "/" and not why_front_is_private(route))
-    )
+    """Check whether a route speaks HTTP to a whole application. A hook may act on any request."""
+    is_application = _serves_front_page(route) or route.health_path or _API.fullmatch(route.path)
+    is_open = not route.is_restricted or (route.path == "/" and not why_front_is_private(route))
+    return route.protocol in ("", "http", "https") and bool(is_application) and is_open
 
 
 def _serves_front_page(route: Location) -> bool:
     if route.audience is Audience.LOOPBACK:
         return False
-    return route.path == "/" or not route.path.startswith(("/", "= "))
+    return route.path == "/" or not route.path.startswith(("/", "=", "~"))
 
 
 def _stated_ports(service: DiscoveredService, own: ServiceTexts) -> set[int]:

@@ -65,8 +65,11 @@ def test_a_container_is_named_by_its_inner_port():
     ("path", "options", "permitted"),
     [
         ("/", {"protocol": "http"}, ["/", "/health"]),
-        ("/jobs/", {"protocol": "http"}, ["/health"]),
-        ("/jobs/", {"protocol": "http", "is_restricted": True}, []),
+        ("/api/", {"protocol": "http"}, ["/health"]),
+        ("/jobs/", {"protocol": "http", "health_path": "/health"}, ["/health"]),
+        ("/jobs/", {"protocol": "http"}, []),
+        ("~ ^/jobs/", {"protocol": "http"}, []),
+        ("/api/", {"protocol": "http", "is_restricted": True}, []),
         ("/", {"protocol": "fastcgi"}, []),
     ],
 )
