@@ -22,10 +22,11 @@ class Admission(Enum):
     """Whom a server admits as its administrator on its Unix socket, strictest first."""
 
     NOBODY = 0
-    """A password is needed, or the files do not show the opposite."""
-    PEER = 1
+    """A password is needed."""
+    UNKNOWN = 1
+    PEER = 2
     """The operating-system user with the same name."""
-    ANYBODY = 2
+    ANYBODY = 3
 
 
 def mariadb_admission(table: bytes) -> Admission:
@@ -60,7 +61,7 @@ def mysql_admission(tablespace: bytes) -> Admission:
 
 def _strictest(rows: list[Admission]) -> Admission:
     """Return the strictest version of a row, because a file also holds the replaced ones."""
-    return min(rows, key=lambda it: it.value, default=Admission.NOBODY)
+    return min(rows, key=lambda it: it.value, default=Admission.UNKNOWN)
 
 
 def postgres_admission(rules: str, user: str, database: str) -> Admission:
@@ -74,4 +75,4 @@ def postgres_admission(rules: str, user: str, database: str) -> Admission:
                     return (methods | {"trust": Admission.ANYBODY}).get(method, Admission.NOBODY)
             case _:
                 pass
-    return Admission.NOBODY
+    return Admission.UNKNOWN

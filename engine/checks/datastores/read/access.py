@@ -1,5 +1,6 @@
 """Chooses the address and the account for connecting to a data store, and opens the connection."""
 
+import os
 import re
 import socket
 import ssl
@@ -15,6 +16,7 @@ from engine.checks.datastores.read import processes
 from engine.checks.datastores.read.admission import admits_administrator
 from engine.checks.datastores.read.credentials import (
     StoredAccount,
+    account_file,
     configured_password,
     load_account,
 )
@@ -129,7 +131,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         return stored if stored and stored.type is self.type else None
 
     def administrator_logins(self, *, is_consented: bool = False) -> list[Login]:
-        """Return the logins that are known to need no password, or that the user has agreed to try.
+        """Return the logins that are known to need no password. With consent, an unknown one counts too.
 
         There are none if the settings name an account.
         """
@@ -142,7 +144,9 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         user = "root" if self.type is StoreType.MYSQL else _postgres_superuser(self.server)
         user = CONSOLE if self.type is StoreType.PGBOUNCER else user
         local = [it for it in self.endpoints if it.path][:1]
-        if not (is_consented or admits_administrator(self.server, user, self.config.database)):
+        if not admits_administrator(
+            self.server, user, self.config.database, if_unknown=is_consented
+        ):
             return []
         return [
             Login(endpoint=it, user=user, is_administrator=True, is_consented=is_consented)
@@ -217,6 +221,14 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             return f"Set user and password_file in {table} to a user in PgBouncer's stats_users."
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
+        if self.credentials_dir is not None:
+            script = account_file(
+                self.credentials_dir, self.configured_name or self.service, "setup"
+            )
+            if os.access(script, os.F_OK):
+                return (
+                    f"To create the account, run the statements in {script} as the administrator."
+                )
         return (
             f"Run `{COMMAND} connect` as root to create a monitoring account, or set user and "
             f"password_file in {table}."

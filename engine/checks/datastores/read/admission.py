@@ -25,7 +25,9 @@ REREAD_S = 60
 _SETTING = r"(?m)^(?:--|-c)?\s*{}\s*=\s*'?([^'\n#]+)"
 
 
-def admits_administrator(server: ServerProcess, user: str, database: str) -> bool:
+def admits_administrator(
+    server: ServerProcess, user: str, database: str, *, if_unknown: bool = False
+) -> bool:
     """Check, without a login, whether ``server`` would admit this process as ``user``."""
     if server.type is StoreType.MYSQL:
         admission, is_peer = _mysql(server.pid), os.geteuid() == 0
@@ -34,6 +36,8 @@ def admits_administrator(server: ServerProcess, user: str, database: str) -> boo
         admission, is_peer = Admission.PEER, os.geteuid() in (0, server.uid)
         if server.type is StoreType.POSTGRES:
             admission = postgres_admission(_hba_rules(server.pid), user, database)
+    if admission is Admission.UNKNOWN:
+        return if_unknown
     return admission is Admission.ANYBODY or (admission is Admission.PEER and is_peer)
 
 

@@ -10,8 +10,10 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from engine.checks.collector import CheckUnavailableError
+from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.admission import Admission, mariadb_admission, postgres_admission
+from engine.cli.monitoring_accounts import offer_accounts
+from engine.core.paths import DataPaths
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 
 PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
@@ -24,8 +26,8 @@ PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
         ("#local all all peer\r\nlocal all all pam\r\n", Admission.NOBODY),
         ('local shop all md5\nlocal all app, "postgres" \\\n trust', Admission.ANYBODY),
         ("local all postgres reject\nlocal all all trust", Admission.NOBODY),
-        ("host all all 127.0.0.1/32 trust\nlocal replication all peer", Admission.NOBODY),
-        ("", Admission.NOBODY),
+        ("host all all 127.0.0.1/32 trust\nlocal replication all peer", Admission.UNKNOWN),
+        ("", Admission.UNKNOWN),
     ],
 )
 def test_the_first_matching_rule_of_postgres_decides(rules, expected):
@@ -76,7 +78,7 @@ def mysql_after(statement):
         (f"WITH {'unix_socket' if 'mariadb' in PROGRAM else 'auth_socket'}", True),
     ],
 )
-def test_root_gets_no_failed_login(identified, is_read):
+def test_root_gets_no_failed_login(identified, is_read, tmp_path):
     with mysql_after(f"ALTER USER root@localhost IDENTIFIED {identified}") as (pid, cursor):
 
         def connections():
@@ -90,4 +92,12 @@ def test_root_gets_no_failed_login(identified, is_read):
             else:
                 with pytest.raises(CheckUnavailableError, match="no monitoring account"):
                     monitor.run(once=True)
+        paths = DataPaths(tmp_path / "data")
+        offer_accounts([ServiceTarget(name="db", pids=(pid,))], {"db"}, paths, yes=True)
         assert (connections() > before) is is_read
+        if not is_read:
+            with (
+                closing(Monitor(pid, credentials_dir=paths.credentials)) as monitor,
+                pytest.raises(CheckUnavailableError, match=r"db\.setup"),
+            ):
+                monitor.run(once=True)
