@@ -25,6 +25,7 @@ from engine.checks.model import (
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
@@ -44,7 +45,8 @@ from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.server.machine_walks import run_walks
 from engine.server.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
-from engine.topology.health import Availability
+from engine.topology.health import Availability, SiteHealth
+from engine.topology.model import SystemMap
 from engine.topology.proxy.programs import UNSUPPORTED_SERVERS
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
@@ -156,6 +158,7 @@ async def inspect_machine(
     failed = list(_failed_services(found, states))
     failed += _walk_findings(walks, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
+    sites = _with_verdicts(report.sites, walks)
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
     findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
@@ -163,9 +166,10 @@ async def inspect_machine(
         *report.collectors,
         *_discovery_statuses(results, report.at_ms),
         *_left_out(config, report),
+        *_unrequested(report),
         *unfinished,
     )
-    report = replace(report, findings=tuple(findings), collectors=collectors)
+    report = replace(report, findings=tuple(findings), collectors=collectors, sites=sites)
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
     return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms), stopped)
 
@@ -238,6 +242,34 @@ def _walk_findings(walks: Sequence[Walk], known: Sequence[CheckFinding]) -> list
     reported = {(it.check, it.object) for it in known}
     failed = (it for it in walks if it.state is Availability.DOWN or it.cause is not None)
     return [it for it in map(_walk_finding, failed) if (it.check, it.object) not in reported]
+
+
+def _with_verdicts(sites: Sequence[SiteHealth], walks: Sequence[Walk]) -> tuple[SiteHealth, ...]:
+    """Give each site that its probe has left undecided the state that its walk has found."""
+    states = {it.target: it.state for it in walks if it.is_site}
+    return tuple(
+        replace(it, state=states.get(it.name, it.state)) if it.state is Availability.UNKNOWN else it
+        for it in sites
+    )
+
+
+def _unrequested(report: CheckReport) -> Iterator[CollectorStatus]:
+    """Yield a status for the listening applications to which no site's probe leads."""
+    system_map = report.system_map or SystemMap()
+    routed = {name for it in system_map.sites for name in (it.proxy, *it.callees)}
+    names = [
+        it.name
+        for it in system_map.services
+        if it.kind == "http" and it.listeners and not it.is_job and it.name not in routed
+        if GREETING_PORTS.isdisjoint(at.address.port for at in it.listeners)
+    ]
+    if names:
+        yield CollectorStatus(
+            name=f"responses of {', '.join(names)}",
+            checks=(SERVICE_DOWN.id,),
+            ran_ms=report.at_ms,
+            empty_reason="not behind a proxy, so no site's probe sends a request",
+        )
 
 
 def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget]:
