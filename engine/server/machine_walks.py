@@ -159,7 +159,11 @@ class _Machine:
         visits = self._visits(proxy, "", own)
         if visits is None or not visits.is_outage:
             return None
-        return walk_visits(own, visits, self._services, self._system)
+        walk = walk_visits(own, visits, self._services, self._system)
+        if visits.may_be_over and not (walk.cause and walk.cause.is_confirmed):
+            summary = f"The last visits to a site of {proxy} failed, which may be over"
+            return replace(walk, state=Availability.UNKNOWN, summary=summary)
+        return walk
 
     def service(self, name: str, tests_remote: bool) -> Walk:
         return walk_service(name, self._services, self._system, tests_remote=tests_remote)
@@ -167,8 +171,16 @@ class _Machine:
     def _visits(self, proxy: str, site: str, sites: Iterable[Site]) -> FailedVisits | None:
         up = (it.name for it in sites if self.health_of(it).state is Availability.UP)
         probes = filter(None, map(self._probed.get, up))
-        working = [f"GET {path}" for it in probes for path in it.served or (it.page.path,)]
-        return failed_visits(self._logged[proxy, site], self._now_ms, working)
+        logged, now_ms, working = self._logged[proxy, site], self._now_ms, dict[str, int]()
+        for it in probes:
+            for path in it.served or (it.page.path,):
+                route, at_ms = f"GET {path}", it.proven_ms.get(path, now_ms)
+                working[route] = min(at_ms, working.get(route, at_ms))
+        visits = failed_visits(logged, now_ms, working, working)
+        if visits is None or (site in self._health and self._health[site].is_degraded):
+            return visits
+        others = failed_visits(logged, now_ms, working)
+        return visits._replace(may_be_over=not (others and others.is_outage))
 
 
 def _all(

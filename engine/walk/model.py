@@ -135,6 +135,8 @@ class FailedVisits(NamedTuple):
     """False if chance, or a scanner's requests, can explain the failures."""
     has_worked: bool = True
     """Whether ``route`` has served a visitor before."""
+    may_be_over: bool = False
+    """Whether a probe has succeeded, but too early or too differently to prove a recovery."""
 
 
 class LogLine(NamedTuple):

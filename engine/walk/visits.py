@@ -1,7 +1,8 @@
 """Finds the routes of a site whose visitors' requests fail. They are never requested again. No I/O."""
 
+import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
@@ -12,12 +13,16 @@ RECENT_MS, MIN_FAILURES, TOGETHER_MS = 120_000, 3, 2_000
 
 
 def failed_visits(
-    requests: Iterable[LoggedRequest], now_ms: int, working: Collection[str] = ()
+    requests: Iterable[LoggedRequest],
+    now_ms: int,
+    working: Collection[str] = (),
+    proven_ms: Mapping[str, int] | None = None,
 ) -> FailedVisits | None:
     """Return the recent failures that no success of their route has followed.
 
     ``working`` holds the routes that a probe has just been served. If visits to one of them have
-    failed together with the others, that outage is over.
+    failed together with the others, that outage is over. ``proven_ms`` limits that, for each
+    route, to the failures until a time.
     """
     failures, served = defaultdict[str, list[LoggedRequest]](list), set[str]()
     for it in sorted(requests, key=lambda it: (it.sample.at_ms, it.sample.number)):
@@ -27,9 +32,13 @@ def failed_visits(
         elif it.sample.status < 400:
             served.add(route)
             failures.pop(route, None)
-    over_ms = max(
-        (it.sample.at_ms for route in working for it in failures.pop(route, ())), default=0
-    )
+    served.update(working)
+    over_ms = 0
+    for route in failures.keys() & working:
+        own, until_ms = failures.pop(route), (proven_ms or {}).get(route, math.inf)
+        over_ms = max([over_ms, *(it.sample.at_ms for it in own if it.sample.at_ms <= until_ms)])
+        if later := [it for it in own if it.sample.at_ms > until_ms]:
+            failures[route] = later
     since_ms = max(now_ms - RECENT_MS, over_ms + 1_000)
     current = {route: it for route, it in failures.items() if it[-1].sample.at_ms > since_ms}
     if not current:

@@ -1,6 +1,7 @@
 """Requests a page, and follows it or the visitors' failed requests to the last failing hop. No I/O."""
 
 import errno
+import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
@@ -11,7 +12,7 @@ from engine.topology.health import Availability
 from engine.topology.model import Site
 from engine.topology.routing import route_for
 from engine.walk.addresses import WEB_PORTS, is_local
-from engine.walk.errors import decisive_error
+from engine.walk.errors import decisive_error, quoted
 from engine.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
 from engine.walk.logged_failures import logged_failure
 from engine.walk.model import (
@@ -25,9 +26,20 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
-from engine.walk.suspects import lost_index, redirect_loop, suspected, unfinished_index
+from engine.walk.suspects import (
+    lost_index,
+    redirect_loop,
+    suspected,
+    unfinished_index,
+    unproven_cause,
+)
 
 _GATEWAY_ERRORS, _TIMEOUTS = (502, 503, 504), (0, ABANDONED, 504)
+_NGINX_OPEN = re.compile(
+    r'open\(\) "(?P<file>[^"]+)" failed \([^)]+\), client: [^,]+, '
+    r'server: (?P<server>[^,]*), request: "\w+ (?P<path>[^ ?]+)'
+)
+_APACHE_OPEN = re.compile(r"AH\d+: Could not open (?:password|group) file")
 LOG_SLACK_S = 3.0
 """An error may be logged this long before the time of its request."""
 
@@ -51,6 +63,7 @@ def walk_site(
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
+    login = page.login_route(response.result.hops, response.result.status)
     result, site, page = response.result, page.site, page.after(response.result.hops)
     symptom = _symptom(response, visits)
     inquiry = Inquiry(services, system, symptom)
@@ -70,8 +83,13 @@ def walk_site(
         is_gone = cause is not None
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
         return ended(Availability.DOWN, f"is down ({what})", cause)
-    cause = _follow_others(site, visits, inquiry, services) or cause
-    if visits is not None and visits.is_outage:
+    # The probe has reached this backend directly, which the proxy's user may be unable to do.
+    gated = [page._replace(route=login)] if login and not login.directory else []
+    if dead := _dead_backend(gated, inquiry):
+        why = f"{site.proxy} cannot reach the backend behind its login"
+        return ended(Availability.DOWN, f"is down ({why})", dead)
+    cause = _follow_others(site, visits, inquiry, services, system) or cause
+    if visits and visits.is_outage and (not visits.may_be_over or (cause and cause.is_confirmed)):
         cause = cause or _dead_backend(unreachable, inquiry)
         return ended(Availability.DOWN, f"fails for visitors ({_described(visits)})", cause)
     if cause and cause.is_confirmed:
@@ -96,9 +114,7 @@ def walk_site(
         return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
     if dead:
         return ended(Availability.UNKNOWN, without_backend, suspected(dead))
-    state, summary = _verdict(result, what)
-    if firewall.cause or (firewall.summary and state is Availability.UP):
-        state, summary = Availability.UNKNOWN, firewall.summary
+    state, summary = _behind_firewall(*_verdict(result, what, visits), firewall)
     return ended(state, summary, firewall.cause or cause)
 
 
@@ -111,8 +127,13 @@ def _as_failure(response: Response) -> Response:
     )
 
 
-def _verdict(result: ProbeResult, what: str) -> tuple[Availability, str]:
+def _verdict(
+    result: ProbeResult, what: str, visits: FailedVisits | None
+) -> tuple[Availability, str]:
     """Return the state and the summary of a site behind which no test has failed."""
+    if visits is not None and visits.is_outage:
+        failed = f"the last visits failed ({_described(visits)})"
+        return Availability.UNKNOWN, f"responds ({what}), but {failed}"
     if result.why_unchecked:
         return Availability.UNKNOWN, f"was {result.detail}"
     if result.change or result.is_unusable:
@@ -121,6 +142,15 @@ def _verdict(result: ProbeResult, what: str) -> tuple[Availability, str]:
         return Availability.UP, f"is up ({what})"
     how = "refuses an anonymous request" if result.status in (401, 403) else "serves no page"
     return Availability.UNKNOWN, f"{how} ({what})"
+
+
+def _behind_firewall(
+    state: Availability, summary: str, firewall: FirewallTest
+) -> tuple[Availability, str]:
+    """Replace a verdict that the firewall puts in doubt."""
+    if firewall.cause or (firewall.summary and state is Availability.UP):
+        return Availability.UNKNOWN, firewall.summary
+    return state, summary
 
 
 def _dead_backend(pages: Sequence[PageTarget], inquiry: Inquiry) -> Cause | None:
@@ -278,12 +308,16 @@ def _follow_others(
     visits: FailedVisits | None,
     inquiry: Inquiry,
     services: Mapping[str, WalkedService],
+    system: System,
 ) -> Cause | None:
     """Test what the probed page did not need: the other upstreams, and each backend's dependencies."""
     backends = [it for it in site.callees if it in services]
     is_outage = visits is not None and visits.is_outage
     if visits is not None and is_outage:
         inquiry.steps.append(Step("visitors", StepResult.FAILED, _described(visits)))
+    if visits is not None and (cause := _login_failure(site, visits, inquiry, services, system)):
+        return cause
+    if visits is not None and is_outage:
         path = visits.route.partition(" ")[2]
         routes = (it for it in site.routes if it.upstreams and path.startswith(it.path.rstrip("/")))
         route = max(routes, key=lambda it: len(it.path), default=None)
@@ -303,6 +337,38 @@ def _follow_others(
     # The proxy's own problem may concern any of its sites, and has its own walk.
     cause = _best(causes)
     return cause or (inquiry.ask(site.proxy, directory, tests_calls=False) if is_outage else None)
+
+
+def _login_failure(
+    site: Site,
+    visits: FailedVisits,
+    inquiry: Inquiry,
+    services: Mapping[str, WalkedService],
+    system: System,
+) -> Cause | None:
+    """Test a file that the proxy could not open for a login. Such a visit reaches no backend."""
+    route = route_for(site.routes, visits.route.partition(" ")[2])
+    if not (route and route.needs_login and visits.status == 500 and site.proxy in services):
+        return None
+
+    def is_own(line: str) -> bool:
+        if found := _NGINX_OPEN.search(line):
+            is_site = found["server"] in site.host_names or not site.host_names
+            is_page = route.directory and found["file"].startswith(route.directory)
+            return is_site and not is_page and route_for(site.routes, found["path"]) == route
+        return visits.is_outage and bool(_APACHE_OPEN.search(line))
+
+    recent = (
+        it for it in system.recent_lines(site.proxy) if it.age_s <= visits.age_s + LOG_SLACK_S
+    )
+    error = decisive_error([it.text for it in recent if is_own(it.text)])
+    if error is None or error.is_visitors:
+        return None
+    mark, cause = len(inquiry.steps), inquiry.mentions.paths(site.proxy, error)
+    if not (cause or visits.is_outage):
+        return None
+    inquiry.steps.insert(mark, Step(f"{site.proxy} logged", StepResult.FAILED, quoted(error)))
+    return cause or unproven_cause(services[site.proxy], error, system)
 
 
 def _best(causes: Sequence[Cause | None]) -> Cause | None:

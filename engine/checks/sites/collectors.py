@@ -48,6 +48,7 @@ from engine.checks.sites.targets import (
 from engine.checks.sites.visitors import (
     counted_pages,
     has_unattributed_failure,
+    proven_ms,
     visited_paths,
     visitors_failure,
     weighed,
@@ -102,6 +103,8 @@ class ProbedSite(NamedTuple):
     """The backends that accept no connection."""
     served: tuple[str, ...] = ()
     """The paths that work."""
+    proven_ms: Mapping[str, int] = {}
+    """When each of these paths worked, or 0 if its probe does not take a visitor's way."""
 
 
 class SiteCollector(Collector):
@@ -391,6 +394,7 @@ class SiteCollector(Collector):
             history.result,
             tuple(it for it, past in pages if it.is_connection and past.is_down),
             tuple(it.path for it, past in pages if past.result and past.result.is_complete),
+            {it.path: proven_ms(it, past) for it, past in requested},
         )
 
     def _health(self, site: Site, context: CheckContext) -> SiteHealth:

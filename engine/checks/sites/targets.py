@@ -72,6 +72,12 @@ class PageTarget(NamedTuple):
         """Return this page with the route to which its redirects have led."""
         return self._replace(route=serving_route(self.site.routes, hops[-1])) if hops else self
 
+    def login_route(self, hops: Sequence[str], status: int) -> Route | None:
+        """Return the route whose login has stopped a probe that ended with ``status``."""
+        routes = [self.route, *(serving_route(self.site.routes, it) for it in hops)]
+        route = next((it for it in routes if it and it.needs_login), None)
+        return None if route == routes[-1] and status == 200 else route
+
     @property
     def server(self) -> str:
         """The service to which the probe connects."""

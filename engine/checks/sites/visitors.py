@@ -113,6 +113,15 @@ def _is_failing(history: ProbeHistory) -> bool:
     return history.is_down or bool(history.contrary)
 
 
+def proven_ms(target: PageTarget, history: ProbeHistory) -> int:
+    """Return when a probe last got a page, or 0 if a login or a cache may treat visitors differently."""
+    result = history.result
+    if result is None or target.login_route(result.hops, result.status):
+        return 0
+    route = target.after(result.hops).route
+    return 0 if route and route.is_cached else history.served_ms
+
+
 def visitors_failure(site: Site, pages: Sequence[Page], logged: Iterable[CheckFinding]) -> str:
     """Describe what fails for a site's visitors, or return "". ``logged`` is from the access logs."""
     for target, past in pages:
