@@ -4,6 +4,7 @@ import errno
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from engine.checks.model import CheckedObject
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.formats import ABANDONED
@@ -362,13 +363,17 @@ def _login_failure(
         it for it in system.recent_lines(site.proxy) if it.age_s <= visits.age_s + LOG_SLACK_S
     )
     error = decisive_error([it.text for it in recent if is_own(it.text)])
-    if error is None or error.is_visitors:
+    if error is None or error.is_visitors or not error.paths:
         return None
-    mark, cause = len(inquiry.steps), inquiry.mentions.paths(site.proxy, error)
-    if not (cause or visits.is_outage):
+    proxy, path = site.proxy, error.paths[0]
+    test = system.test_path(proxy, path, writes=False)
+    if not (visits.is_outage or (test and test.problem)):
         return None
-    inquiry.steps.insert(mark, Step(f"{site.proxy} logged", StepResult.FAILED, quoted(error)))
-    return cause or unproven_cause(services[site.proxy], error, system)
+    inquiry.steps.append(Step(f"{proxy} logged", StepResult.FAILED, quoted(error)))
+    if test is not None and test.problem is None:
+        summary = f"{proxy} could not open {path}, but its user can read that file now."
+        return Cause(False, CheckedObject("path", path), summary, services=(proxy,))
+    return inquiry.mentions.paths(proxy, error) or unproven_cause(services[proxy], error, system)
 
 
 def _best(causes: Sequence[Cause | None]) -> Cause | None:

@@ -65,7 +65,9 @@ def test_an_unreadable_password_file_is_the_proxys_fault_until_it_is_repaired(ho
     assert (walk.state, walk.cause.is_confirmed) == (Availability.DOWN, True)
     assert walk.cause.summary.startswith(f"proxy runs as nobody and cannot read {users}")
     users.chmod(0o644)
-    assert walked(host, needs_login=True).state is Availability.UNKNOWN
+    walk = walked(host, needs_login=True)
+    assert walk.state is Availability.UNKNOWN
+    assert walk.cause.summary.endswith("can read that file now.")
 
 
 def test_only_a_later_probe_on_the_visitors_way_ends_their_failures(host):
