@@ -13,7 +13,7 @@ from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.attributes import has_recovery_status
-from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause, incident_cause
 from engine.consensus.state_machine.epochs import was_closed_by_removal
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
@@ -334,8 +334,8 @@ def confirmed_cause(
     found = SuspectedCause(
         cause.service, cause.fault, 1_000, label=_instance_label(council, cause.service)
     )
-    if cause.hypothesis is not None:
-        found = describe_hypothesis(cause.hypothesis, council, reads)
+    if (hypothesis := _standing_stop(incident, cause) or cause.hypothesis) is not None:
+        found = describe_hypothesis(hypothesis, council, reads)
     found = replace(found, kind=cause.fault, is_sure=True, is_confirmed=True)
     if cause.finding is None:
         return found
@@ -346,6 +346,22 @@ def confirmed_cause(
         told=check.cause if check is not None else "",
         finding=findings_of(incident, council, texts)[0],
     )
+
+
+def _standing_stop(incident: IncidentLifecycleState, cause: IncidentCause) -> Hypothesis | None:
+    """Return the diagnosis of a confirmed stop, which a diagnosis after the next start must not reword.
+
+    The exception is a new fault of that service, such as a failed start, that still needs a fix.
+    """
+    needs_fix = cause.hypothesis is not None and incident.status is not IncidentStatus.SUBSIDED
+    if cause.finding is not None or needs_fix:
+        return None
+    diagnoses = (it for attempt in incident.attempts for it in attempt.diagnoses.values())
+    for top in (it.hypotheses[0] for it in diagnoses if it.hypotheses):
+        cited = {it.kind for it in map(citation_of, top.evidence) if it is not None}
+        if top.service == cause.service and CitationKind.STOP in cited:
+            return top
+    return None
 
 
 def describe_hypothesis(

@@ -10,6 +10,7 @@ configured orchestrator manages is also escalated at once.
 from itertools import groupby
 
 from engine.checks.host.disks import FULL
+from engine.core.lifecycle import STARTING_STATES
 from engine.core.stats.bayes import log_bayes_factor
 from engine.core.types import ServiceName
 from engine.remediation.orchestrators.discovered import kind_of
@@ -30,6 +31,8 @@ LOG_DELAY_MS = 2_000
 """Time for the last log lines about a fault to arrive after the fault has ended."""
 MIN_REPEATS = 3
 RECENT_MS = 15_000
+START_SCRIPTS_MS = 15_000
+"""Time after a datastore's start in which the scripts of its package try to log in."""
 DATABASES = ("db", "database", "sql")
 HIGH_SEVERITY_LEVELS = ("warning", "error", "critical")
 ACCESS_DENIED_CAUSES = frozenset({"credential-refused", "rights-refused"})
@@ -145,17 +148,30 @@ def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
 def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether "access denied" lines in a datastore's log are not the datastore's own fault.
 
-    That is the case if a caller logs a denial too, or if the datastore is down, which a denial cannot cause.
+    That is the case if a caller logs a denial too, or if the datastore is or was just down, which a denial cannot cause.
     """
     if not _is_store(window, service):
         return False
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     known = [ServiceName(it) for it in callers if window.manifest.spec(it) is not None]
-    return window.dead_for(service, now_ms)[0] > 0 or any(
+    return _is_down_or_just_back(window, service, now_ms) or any(
         line.cause in ACCESS_DENIED_CAUSES
         for caller in known
         for line in window.logs(caller, now_ms - CAUSE_VALID_MS, now_ms)
     )
+
+
+def _is_down_or_just_back(window: SlidingWindow, store: ServiceName, now_ms: int) -> bool:
+    """Check whether ``store`` is down, or is back and has not kept refusing clients since its start."""
+    if window.dead_for(store, now_ms)[0]:
+        return True
+    view = window.life(store)
+    if view is None or view.life.state not in STARTING_STATES:
+        return False
+    if now_ms - view.life.since_ms > START_SCRIPTS_MS + CAUSE_VALID_MS:
+        return False
+    later = window.logs(store, view.life.since_ms + START_SCRIPTS_MS, now_ms)
+    return sum(it.count for it in later if it.cause in ACCESS_DENIED_CAUSES) < MIN_REPEATS
 
 
 def is_unmanaged(window: SlidingWindow, service: ServiceName) -> bool:

@@ -34,10 +34,11 @@ from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.findings import failing_sites, findings_of
 from engine.summary.formatting import describe_losses, headline
 from engine.summary.model import UserImpact
+from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.site_outages import awaits_site_probe, only_site_of
 from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import StatusObservation
+from engine.telemetry.samples import LogObservation, StatusObservation
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
@@ -443,3 +444,38 @@ def test_the_incident_of_a_suspended_backend_does_not_wait_for_the_probes_to_tim
     window.add(StatusObservation(now_ms, FleetStatus((halted,))))
 
     assert not awaits_site_probe(window, {WEB}, now_ms)
+
+
+def log_denials(server):
+    line = "Access denied for user 'root'"
+    for window in server.windows:
+        window.add(LogObservation(server.now_ms, DB, "warning", line, 4, "credential-refused"))
+
+
+@pytest.mark.parametrize("recovery_s", [4, 10])
+def test_the_refused_login_of_a_start_script_does_not_replace_a_confirmed_stop(server, recovery_s):
+    stop(server, DB)
+    fail(server, "shop.test", 500)
+    server.run(60, step_s=3)
+    server.restart(DB)
+    log_denials(server)
+
+    for second in range(0, 70, 2):
+        if second == recovery_s:
+            server.heal()
+        server.run(2, step_s=1 if second < 12 else 2)
+        [incident] = server.incidents
+        assert incident.status is not IncidentStatus.HANDED_OVER
+        assert "db was stopped" in headline(build_summary(incident, server.council))
+        assert find_cause_line(server.windows[0], DB, server.now_ms) is None
+    assert incident.status.is_closed
+
+
+def test_denials_that_continue_after_a_start_are_a_cause(server):
+    stop(server, DB)
+    server.run(6, step_s=3)
+    server.restart(DB)
+    server.run(36, step_s=6)
+    log_denials(server)
+
+    assert find_cause_line(server.windows[0], DB, server.now_ms).cause == "credential-refused"
