@@ -17,10 +17,12 @@ from engine.consensus.state_machine import (
     IncidentStateMachine,
     IncidentStatus,
 )
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
-from engine.core.types import Anomaly, ServiceName, SignalKind
+from engine.core.types import Anomaly, ServiceName, SignalKind, SourceKind
 from engine.symptoms.call_graph import entry_services, graph_of
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
+from engine.symptoms.site_outages import is_independent_backend
 
 _STARVATION_KINDS = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
 """The effects of a degraded service on its dependencies: it calls them late or not at all."""
@@ -116,6 +118,21 @@ def split_off_services(
         for service in (ServiceName(it.subject), *causes_of(it))
     }
     return frozenset(elsewhere - own - {incident.subject})
+
+
+def moved_findings(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> set[bytes]:
+    """Return the findings that a later incident cites, in services that do not need this one's dead process."""
+    cause = incident_cause(machine, incident)
+    if cause.status is not CauseStatus.CONFIRMED or cause.finding is not None:
+        return set()
+    later = (it.key for it in machine.incidents.values() if it.opened_at > incident.opened_at)
+    return {
+        source.digest
+        for case in filter(None, map(machine.cases.get, later))
+        for source, agents in case.sources.items()
+        if source.kind is SourceKind.CHECK and machine.says_enough(agents)
+        if is_independent_backend(source.service, cause.service, machine.manifest)
+    }
 
 
 def suspects(

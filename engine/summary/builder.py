@@ -34,6 +34,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.citations import citation_of, cited_id
+from engine.diagnosis.scope import moved_findings
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
@@ -55,6 +56,7 @@ from engine.summary.names import label, labelled_anomaly
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.site_outages import is_independent_backend
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.probe_failures import TLS_CAUSES
 
@@ -148,6 +150,10 @@ def build_summary(
     if council is not None and suspects and suspects[0].is_sure and suspects[0].finding is None:
         blamed = suspects[0].service
         findings = tuple(it for it in findings if not _is_other_site(it, blamed, council.manifest))
+        if suspects[0].is_confirmed:
+            moved = {it.hex() for it in moved_findings(incident, council)}
+            kept = (it for it in findings if it.id not in moved)
+            findings = _related_first(kept, blamed, council.manifest)
     # The successes of one site say nothing about another.
     felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
     current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
@@ -209,6 +215,15 @@ def _is_other_site(finding: ShownFinding, blamed: str, manifest: Manifest) -> bo
         blamed not in (*proxies, finding.service)
         and any(it.caller in proxies and it.callee == blamed for it in manifest.call)
         and blamed not in with_dependencies((ServiceName(finding.service),), manifest)
+    )
+
+
+def _related_first(
+    findings: Iterable[ShownFinding], blamed: str, manifest: Manifest
+) -> tuple[ShownFinding, ...]:
+    """Put the findings of services that do not need ``blamed`` last, because the first is the symptom."""
+    return tuple(
+        sorted(findings, key=lambda it: is_independent_backend(it.service, blamed, manifest))
     )
 
 

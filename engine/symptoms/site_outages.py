@@ -3,6 +3,8 @@
 from collections.abc import Collection
 
 from engine.checks.sites.outages import OWN_STATUSES
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import ServiceName
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.check_results import TrackedFinding
@@ -36,6 +38,16 @@ def services_of_other_sites(window: SlidingWindow, backend: ServiceName) -> froz
         return frozenset()
     backends = frozenset(ServiceName(name) for it in sites for name in it.callees)
     return backends - own - with_dependencies(own, window.manifest)
+
+
+def is_independent_backend(service: str, blamed: str, manifest: Manifest) -> bool:
+    """Check whether no call, not even a guessed one, leads from either service to the other."""
+    return (
+        manifest.spec(service) is not None
+        and service not in (blamed, *manifest.callers_of(ServiceName(blamed)))
+        and blamed not in manifest.callers_of(ServiceName(service))
+        and service not in siblings_of(manifest, ServiceName(blamed))
+    )
 
 
 def passes_on_probe_failure(window: SlidingWindow, proxy: str, now_ms: int) -> bool:

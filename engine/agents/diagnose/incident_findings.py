@@ -35,15 +35,23 @@ from engine.diagnosis.direct_causes import (
     onset_fits,
     possible_origins,
 )
-from engine.diagnosis.scope import causes_of, is_about_findings, is_user_facing, scope_of
+from engine.diagnosis.scope import (
+    causes_of,
+    is_about_findings,
+    is_user_facing,
+    moved_findings,
+    scope_of,
+)
 from engine.diagnosis.timing import LAG_MS, LEAD_MS, MAX_DETECTION_MS
 from engine.symptoms.change_suspects import suspected
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST, signal_of
 from engine.symptoms.probe_evidence import user_impact_since_ms
 from engine.symptoms.recovery import ALARM_PERMILLE, is_external_caller
 from engine.symptoms.site_outages import (
+    is_independent_backend,
     services_behind,
     services_of_other_sites,
+    site_may_need,
     unrelated_backends,
 )
 from engine.telemetry.check_results import TrackedFinding
@@ -65,6 +73,8 @@ class IncidentFindings:
         self._outages: dict[IncidentKey, Outage] = {}
         self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
         """The critical findings that each incident has had, until they are cleared."""
+        self._released: dict[IncidentKey, set[SignalId]] = {}
+        """The signals from access logs that each incident's confirmed cause cannot explain."""
         self.diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
         self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
         """The findings that the last update dropped because their check has long been unable to run."""
@@ -78,6 +88,7 @@ class IncidentFindings:
             self._outages, {key: it.values() for key, it in self._own.items()}, now
         )
         before, self._own, self.expired = self._own, {}, {}
+        self._released = {it.key: self._released.get(it.key, set()) for it in waiting}
         checks = self._window.checks
         uncleared = {it.digest: it for it in checks.uncleared(now_ms)}
         for incident in waiting:
@@ -87,11 +98,31 @@ class IncidentFindings:
                 for digest, it in uncleared.items()
                 if it.is_critical and (digest in known or self._belongs(it, incident))
             }
+            self._release_other_traffic(incident)
             self.expired[incident.key] = [
                 it
                 for digest, it in known.items()
                 if digest not in uncleared and not checks.has_cleared(it.recorded, now_ms)
             ]
+
+    def _release_other_traffic(self, incident: IncidentLifecycleState) -> None:
+        """Give up the failed visits of backends that do not need the dead process that took a site down."""
+        own, manifest = self._own[incident.key], self._council.manifest
+        cause, released = self._confirmed(incident), self._released[incident.key]
+        visits = [it for it in own.values() if it.is_traffic and not it.is_site_outage]
+        if cause is not None and not cause.finding and causes_of(incident) == {cause.service}:
+            down = [it for it in own.values() if it.is_site_outage]
+            if any(cause.service in services_behind(it, self._window) for it in down):
+                released.update(
+                    signal_of(it, manifest)
+                    for it in visits
+                    if is_independent_backend(it.service, cause.service, manifest)
+                    and not site_may_need(it, cause.service, self._window)
+                    and it.service not in (incident.subject, *(site.service for site in down))
+                )
+        for it in visits:
+            if signal_of(it, manifest) in released:
+                del own[it.digest]
 
     @property
     def onsets_ms(self) -> dict[IncidentKey, int]:
@@ -136,9 +167,11 @@ class IncidentFindings:
         ):
             return True
         active = active_findings(self._council)
+        moved = moved_findings(incident, self._council)
         return any(
             it in active and active[it].severity == FindingSeverity.CRITICAL
             for it in self._recorded(incident)
+            if it not in moved
         )
 
     def identified_cause(
@@ -259,7 +292,8 @@ class IncidentFindings:
         down = (it for it in self._window.checks.critical(now_ms) if it.is_site_outage)
         own = (it for it in self.findings_of(incident) if it.is_site_outage)
         manifest = self._council.manifest
-        return {signal_of(it, manifest) for it in down} - {signal_of(it, manifest) for it in own}
+        others = {signal_of(it, manifest) for it in down} | self._released.get(incident.key, set())
+        return others - {signal_of(it, manifest) for it in own}
 
     def _follows(self, finding: TrackedFinding, outage: TrackedFinding) -> bool:
         """Check whether a dead host or a broken path accounts for ``finding``, however late that shows."""

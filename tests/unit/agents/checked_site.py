@@ -155,6 +155,9 @@ class Site:
         )
         self.findings[check.id] = replace(found, **more)
 
+    def log_visits_to(self, upstream: ServiceName) -> None:
+        self._totals = replace(self._totals, upstream=upstream)
+
     def fail_users(self) -> None:
         self.probe_failure = TIMEOUT
 

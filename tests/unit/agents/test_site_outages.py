@@ -42,7 +42,18 @@ from engine.telemetry.samples import LogObservation, StatusObservation
 from engine.topology import model
 from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
-from tests.unit.agents.checked_site import CHECKS, DB, FLEET, PROXY, REDIS, WEB, WIKI, WORKER, Site
+from tests.unit.agents.checked_site import (
+    CHECKS,
+    DB,
+    ERRORS,
+    FLEET,
+    PROXY,
+    REDIS,
+    WEB,
+    WIKI,
+    WORKER,
+    Site,
+)
 from tests.unit.agents.test_own_actions import stop
 
 BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.test": PROXY}
@@ -479,3 +490,45 @@ def test_denials_that_continue_after_a_start_are_a_cause(server):
     log_denials(server)
 
     assert find_cause_line(server.windows[0], DB, server.now_ms).cause == "credential-refused"
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("wiki.test", [{WEB}, {WIKI}]), ("admin.test", [{WEB, WORKER}])]
+)
+def test_failed_visits_belong_to_a_stopped_database_only_if_their_site_uses_it(
+    server, name, expected
+):
+    server.log_visits_to(BACKENDS[name])
+    stop(server, DB)
+    fail(server, "shop.test", 500)
+    server.run(24, step_s=3)
+    server.failing_per_s = 3
+    server.find(ERRORS, BACKENDS[name], site=name, value=1_000)
+    server.run(45, step_s=3)
+
+    summaries = [build_summary(it, server.council) for it in server.incidents]
+    assert [{it.service for it in each.findings} for each in summaries] == expected
+
+    server.restart(DB)
+    del server.findings["shop.test"]
+    server.run(90, step_s=3)
+    assert server.incidents[0].status.is_closed is (name == "wiki.test")
+    assert not server.incidents[-1].status.is_closed
+
+
+@pytest.mark.parametrize("delay_s", [0, 12])
+def test_the_symptom_of_a_stopped_database_is_its_site_although_another_failed_first(
+    server, delay_s
+):
+    server.log_visits_to(WIKI)
+    stop(server, DB)
+    fail(server, "shop.test", 500)
+    server.run(delay_s, step_s=3)
+    server.failing_per_s = 3
+    server.find(ERRORS, WIKI, site="wiki.test", value=1_000)
+    server.findings = dict(reversed(server.findings.items()))
+    server.run(75, step_s=3)
+
+    summaries = [build_summary(it, server.council) for it in server.incidents]
+    assert [it.findings[0].service for it in summaries if "db was" in headline(it)] == [WEB]
+    assert WIKI in {it.service for each in summaries for it in each.findings}
