@@ -13,7 +13,7 @@ from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.attributes import has_recovery_status
-from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause, incident_cause
 from engine.consensus.state_machine.epochs import was_closed_by_removal
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
@@ -34,6 +34,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.citations import citation_of, cited_id
+from engine.diagnosis.scope import moved_findings
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
@@ -55,6 +56,7 @@ from engine.summary.names import label, labelled_anomaly
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.site_outages import is_independent_backend
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.probe_failures import TLS_CAUSES
 
@@ -148,6 +150,10 @@ def build_summary(
     if council is not None and suspects and suspects[0].is_sure and suspects[0].finding is None:
         blamed = suspects[0].service
         findings = tuple(it for it in findings if not _is_other_site(it, blamed, council.manifest))
+        if suspects[0].is_confirmed:
+            moved = {it.hex() for it in moved_findings(incident, council)}
+            kept = (it for it in findings if it.id not in moved)
+            findings = _related_first(kept, blamed, council.manifest)
     # The successes of one site say nothing about another.
     felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
     current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
@@ -209,6 +215,15 @@ def _is_other_site(finding: ShownFinding, blamed: str, manifest: Manifest) -> bo
         blamed not in (*proxies, finding.service)
         and any(it.caller in proxies and it.callee == blamed for it in manifest.call)
         and blamed not in with_dependencies((ServiceName(finding.service),), manifest)
+    )
+
+
+def _related_first(
+    findings: Iterable[ShownFinding], blamed: str, manifest: Manifest
+) -> tuple[ShownFinding, ...]:
+    """Put the findings of services that do not need ``blamed`` last, because the first is the symptom."""
+    return tuple(
+        sorted(findings, key=lambda it: is_independent_backend(it.service, blamed, manifest))
     )
 
 
@@ -334,8 +349,8 @@ def confirmed_cause(
     found = SuspectedCause(
         cause.service, cause.fault, 1_000, label=_instance_label(council, cause.service)
     )
-    if cause.hypothesis is not None:
-        found = describe_hypothesis(cause.hypothesis, council, reads)
+    if (hypothesis := _standing_stop(incident, cause) or cause.hypothesis) is not None:
+        found = describe_hypothesis(hypothesis, council, reads)
     found = replace(found, kind=cause.fault, is_sure=True, is_confirmed=True)
     if cause.finding is None:
         return found
@@ -346,6 +361,22 @@ def confirmed_cause(
         told=check.cause if check is not None else "",
         finding=findings_of(incident, council, texts)[0],
     )
+
+
+def _standing_stop(incident: IncidentLifecycleState, cause: IncidentCause) -> Hypothesis | None:
+    """Return the diagnosis of a confirmed stop, which a diagnosis after the next start must not reword.
+
+    The exception is a new fault of that service, such as a failed start, that still needs a fix.
+    """
+    needs_fix = cause.hypothesis is not None and incident.status is not IncidentStatus.SUBSIDED
+    if cause.finding is not None or needs_fix:
+        return None
+    diagnoses = (it for attempt in incident.attempts for it in attempt.diagnoses.values())
+    for top in (it.hypotheses[0] for it in diagnoses if it.hypotheses):
+        cited = {it.kind for it in map(citation_of, top.evidence) if it is not None}
+        if top.service == cause.service and CitationKind.STOP in cited:
+            return top
+    return None
 
 
 def describe_hypothesis(
