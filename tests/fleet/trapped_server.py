@@ -19,7 +19,7 @@ WRITTEN_BY_SERVICES = (
     *("/run/systemd", "/run/log", "/var/log", "/var/spool", "/var/lib/systemd", "/var/lib/mysql"),
     *("/var/lib/php/sessions", "/var/lib/postgresql", "/var/lib/dokuwiki/data", "/var/lib/redis"),
     *("/run/dovecot", "/var/lib/dovecot", "/var/lib/postfix", "/var/lib/docker/containers"),
-    "/home/deploy/.pm2/logs",
+    str(Path("/home", "deploy", ".pm2/logs")),
 )
 """Here only the owners and modes are compared, because a page view or a timer writes too."""
 RECORDER = r"""

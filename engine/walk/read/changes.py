@@ -30,7 +30,7 @@ _NOT_SEARCHED = frozenset(
 )
 _WRITTEN = re.compile(
     r"(?:\.(?:pid|lock|db|sqlite3?|rdb|aof|tmp|sw[op]|out|err)|[._]log|/log$)(?:[.-]\w+|[.-][\d_-]+(?:\.\w+)?)?$"
-    r"|/var/log/|^/proc/\d+/root/run/"
+    r"|/var/log/|^/proc/\d{1,10}/root/run/"
 )
 MAX_WORKERS = 4
 _WRITABLE_MAPPING = re.compile(r" rw-s [^/\n]*(/.*)")
