@@ -110,7 +110,7 @@ class IncidentFindings:
         own, manifest = self._own[incident.key], self._council.manifest
         cause, released = self._confirmed(incident), self._released[incident.key]
         visits = [it for it in own.values() if it.is_traffic and not it.is_site_outage]
-        if cause is not None and not cause.finding and causes_of(incident) == {cause.service}:
+        if cause is not None and not cause.finding and {*causes_of(incident)} == {cause.service}:
             down = [it for it in own.values() if it.is_site_outage]
             if any(cause.service in services_behind(it, self._window) for it in down):
                 released.update(
