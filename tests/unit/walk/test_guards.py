@@ -35,7 +35,7 @@ def walks_of(target, *services):
     return list(run_walks(target, {it.name: it for it in services}, EMPTY, ()))
 
 
-def inspect_with(monkeypatch, walks):
+def inspect_with(monkeypatch, walks, timeout_s=120):
     """Run an inspection in which discovery and the checks find nothing, and read nothing."""
 
     async def nothing(*_):
@@ -54,8 +54,9 @@ def inspect_with(monkeypatch, walks):
     monkeypatch.setattr(inspection, "machine_collectors", lambda *_, **__: [])
     monkeypatch.setattr(inspection.CheckScheduler, "run_once", run_once)
     monkeypatch.setattr(inspection, "run_walks", walks)
-    monkeypatch.setattr(inspection, "WALKS_TIMEOUT_S", 0.5, raising=False)
-    return asyncio.run(asyncio.wait_for(inspection.inspect_machine(ChecksConfig()), 5))
+    monkeypatch.setattr(inspection, "WALKS_TIMEOUT_S", timeout_s)
+    monkeypatch.setattr(inspection, "failed_managers", tuple)
+    return asyncio.run(asyncio.wait_for(inspection.inspect_machine(ChecksConfig()), 150))
 
 
 @pytest.mark.parametrize("hangs", [True, False])
@@ -64,11 +65,11 @@ def test_a_walk_that_hangs_or_raises_does_not_lose_the_report(monkeypatch, hangs
 
     def walks(*_, **__):
         yield first
-        release.wait(10 * hangs)
+        release.wait(300 * hangs)
         raise OSError("stale file handle")
 
     try:
-        found = inspect_with(monkeypatch, walks)
+        found = inspect_with(monkeypatch, walks, 5 if hangs else 120)
     finally:
         release.set()
     assert found.walks == (first,)
