@@ -11,9 +11,11 @@ from msgspec.structs import replace
 from engine.checks.host.read import proc
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
+from engine.config.discovery.http_endpoints import pages_of
 from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.open_ports import with_open_ports
+from engine.config.discovery.probe_target import is_visited_directly, with_front_page_check
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.host_changes import HostScan, additions
 from engine.config.host_discovery import DiscoveryConfig, port_of, with_port
@@ -121,6 +123,8 @@ class HostScanner:
         if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
             examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
             (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
+            if is_visited_directly(asked):
+                asked = with_front_page_check(asked, (await pages_of([asked])).get(asked.name))
             known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
             self._known[key] = replace(known, beside_health=service.ports)
         return replace(service, health=known.health)

@@ -70,17 +70,23 @@ def with_known_http(
     named = [at for it in texts.values() for at in _urls_in(f"{it.command}\n{it.settings}")]
     stated = _stated_ports(service, own)
     locations = [at for it in services for host in it.virtual_hosts for at in host.locations]
-    ports, without_front_page = list[int](), list[int]()
+    ports, proxied, without_front_page = list[int](), list[int](), list[int]()
     for port in service.ports:
         routes = [it for it in locations if any(is_at(at, port) for at in it.upstreams)]
         is_known = service.inner_port(port) in stated or any(is_at(it, port) for it in named)
         if routes:
             is_known = any(map(_is_public_http, routes))
+            proxied.append(port)
         if is_known or any(port_of(urlsplit(it)) == port for it in service.pages):
             ports.append(port)
         if routes and not service.virtual_hosts and not any(map(_serves_front_page, routes)):
             without_front_page.append(port)
-    return replace(service, http_ports=tuple(ports), mounted_ports=tuple(without_front_page))
+    return replace(
+        service,
+        http_ports=tuple(ports),
+        mounted_ports=tuple(without_front_page),
+        proxied_ports=tuple(proxied),
+    )
 
 
 def _is_public_http(route: Location) -> bool:

@@ -9,6 +9,8 @@ from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
 from engine.host.local import HOST, Endpoint
 from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.topology.peers import is_exposed
+from engine.topology.proxy.model import Address
 
 CONNECT_TIMEOUT_S = 1.0
 MAX_PORTS = 32
@@ -25,7 +27,12 @@ async def _with_listeners(service: DiscoveredService) -> DiscoveredService:
     for port in service.ports[:MAX_PORTS]:
         first, *others = connect_addresses(bound.get(port, ()))
         listeners[port] = first if not others or await _accepts(first, port) else others[0]
-    return msgspec.structs.replace(service, listeners=listeners)
+    public = (
+        port for port in listeners for it in bound.get(port, ()) if is_exposed(Address(it, port))
+    )
+    return msgspec.structs.replace(
+        service, listeners=listeners, public_ports=tuple(dict.fromkeys(public))
+    )
 
 
 async def _accepts(address: str, port: int) -> bool:

@@ -1,6 +1,7 @@
 """Selection of the user-facing service and URL to probe. No I/O."""
 
 from collections.abc import Container, Iterable, Mapping
+from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -18,7 +19,14 @@ from engine.remediation.orchestrators.discovered import (
 from engine.remediation.orchestrators.health_checks import PageResponse
 from engine.remediation.orchestrators.kubernetes.inventory import is_local_host
 
-__all__ = ["FrontPage", "choose_probe_target", "for_in_cluster_engine", "service_for_url"]
+__all__ = [
+    "FrontPage",
+    "choose_probe_target",
+    "for_in_cluster_engine",
+    "is_visited_directly",
+    "service_for_url",
+    "with_front_page_check",
+]
 
 
 _PORTS = {"http": 80, "https": 443}
@@ -82,6 +90,28 @@ def probe_of(name: str, page: FrontPage) -> DiscoveredEntryPoint:
         verify_tls=page.verify_tls,
         warning=page.warning,
     )
+
+
+def is_visited_directly(service: DiscoveredService) -> bool:
+    """Check whether visitors can reach an application that has no health check and no proxy."""
+    is_open = not set(service.public_ports).isdisjoint(service.web_ports)
+    is_checked = service.health or service.has_health_check
+    return is_open and not (is_checked or service.proxied_ports or service.virtual_hosts)
+
+
+def with_front_page_check(service: DiscoveredService, page: FrontPage | None) -> DiscoveredService:
+    """Return ``service`` with its front page as its health check, if nothing else would request it.
+
+    A bare response, such as "ok", may be that of a hook, which must not be called again and again.
+    """
+    if page is None or page.answer is None or not is_visited_directly(service):
+        return service
+    answer, is_public = page.answer, _host_and_port(page.url)[1] in service.public_ports
+    is_page = answer.has_title and answer.status == HTTPStatus.OK
+    # A health check trusts only the system's authorities.
+    if is_public and is_page and page.verify_tls and not page.ca_file:
+        return msgspec.structs.replace(service, health=page.url, host=page.host)
+    return service
 
 
 def service_for_url(url: str, host: str, services: Iterable[DiscoveredService]) -> str:

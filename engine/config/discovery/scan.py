@@ -15,6 +15,7 @@ from engine.config.discovery.capabilities import with_resource_error
 from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.monitoring_tools import MonitoringTool, may_be_monitoring_tool
+from engine.config.discovery.probe_target import with_front_page_check
 from engine.config.discovery.processes import metrics_addresses, with_processes
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
@@ -90,6 +91,8 @@ async def discover_services(
     from engine.config.discovery.http_endpoints import choose_probe
 
     promise = await choose_probe(services, known, pages, watchers.keys())
+    unprobed = {name: it for name, it in pages.items() if not promise or promise.service != name}
+    services = tuple(with_front_page_check(it, unprobed.get(it.name)) for it in services)
     services = await asyncio.to_thread(with_undo, await _with_open_ports(services))
     if from_metrics and not services and not configured:
         services = _services_in(metrics)

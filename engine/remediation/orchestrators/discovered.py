@@ -254,6 +254,10 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """Those of ``ports`` that are known to speak HTTP. None if the caller vouches for all."""
     mounted_ports: tuple[int, ...] = ()
     """Those of ``ports`` that a proxy uses only below a prefix, so that ``/`` is no front page."""
+    public_ports: tuple[int, ...] = ()
+    """Those of ``ports`` that accept connections from other machines."""
+    proxied_ports: tuple[int, ...] = ()
+    """Those of ``ports`` to which a proxy on this machine has a route."""
     virtual_hosts: tuple[VirtualHost, ...] = ()
     """The sites in a proxy's configuration, once ``http_ports`` is known."""
 

@@ -49,6 +49,11 @@ class PageResponse(NamedTuple):
         is_data = self.kind.startswith("application/") and "xhtml" not in self.kind
         return bool(self.leads_to) or not is_data
 
+    @property
+    def has_title(self) -> bool:
+        """Whether the response is an HTML document with a title."""
+        return "html" in self.kind and _TITLE.search(self.body) is not None
+
 
 def is_same_page(one: PageResponse, other: PageResponse) -> bool:
     """Check whether two responses are the same page, even if it has a new token each time."""
