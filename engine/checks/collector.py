@@ -95,6 +95,10 @@ class RequestChain(msgspec.Struct, frozen=True):
     site: str
     services: tuple[str, ...]
     lines: tuple[str, ...]
+    cause_sites: tuple[str, ...] = ()
+    """The sites whose walks have met the same finding as this one."""
+    routes: tuple[tuple[str, str], ...] = ()
+    """The failing routes, each with its proxy, that the walk has tied to the site in a shared log."""
 
 
 class CollectorResult(msgspec.Struct, frozen=True):

@@ -147,6 +147,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     client_block: ClientBlock | None = None
     address: str = ""
     """The IP address of the client or server at fault. It is not redacted in the finding's texts."""
+    cause_sites: tuple[str, ...] = ()
+    """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

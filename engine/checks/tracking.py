@@ -211,11 +211,15 @@ def _limited(chain: Sequence[str]) -> tuple[str, ...]:
 
 
 def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:
-    """Add the walk of a critical finding's site or, if it names none, of its service."""
+    """Add the walk of a critical finding's site or, if it names none, of its route or service."""
     if finding.chain or finding.severity is not FindingSeverity.CRITICAL:
         return finding
     for it in chains:
-        if it.site == finding.site if finding.site else finding.service in it.services:
+        is_routed = (finding.service, finding.object.name) in it.routes
+        if it.site == finding.site if finding.site else is_routed:
+            return replace(finding, chain=it.lines, cause_sites=it.cause_sites)
+    for it in () if finding.site else chains:
+        if finding.service in it.services:
             return replace(finding, chain=it.lines)
     return finding
 

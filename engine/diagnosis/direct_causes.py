@@ -34,6 +34,10 @@ class Outage(NamedTuple):
     onset_ms: int
     opened_by: frozenset[TrackedFinding] = frozenset()
     """The findings that opened the incident, if it had no other symptoms."""
+    sites: frozenset[str] = frozenset()
+    """The sites whose failure leads the incident. Empty if they are not known."""
+    is_reproduced: bool = False
+    """Whether walks have reproduced the cause of that failure."""
 
 
 class DirectCause(NamedTuple):
@@ -57,7 +61,7 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
         for it in outage.opened_by
     ):
         return True
-    if not onset_fits(finding, outage):
+    if not onset_fits(finding, outage) or is_of_other_site(finding, outage):
         return False
     # A queue that grows behind a service does not make that service fail.
     is_backlog = finding.check.fault is FaultKind.BACKLOG
@@ -69,6 +73,17 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
     if finding.check.id == PATH_BROKEN.id:  # Other callers still reach the service.
         return not reached.isdisjoint(finding.affected)
     return not reached.isdisjoint((finding.service, *finding.affected))
+
+
+def is_of_other_site(finding: TrackedFinding, outage: Outage) -> bool:
+    """Check whether walks show that ``finding`` and ``outage`` have different causes.
+
+    All sites pass through their proxy, so the map alone would tie any problem there to each of them.
+    """
+    if finding.cause_sites:
+        return bool(outage.sites) and outage.sites.isdisjoint(finding.cause_sites)
+    is_walked_site = finding.is_site_outage and finding.is_walked
+    return outage.is_reproduced and is_walked_site and finding.site not in outage.sites
 
 
 def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:

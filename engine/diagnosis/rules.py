@@ -134,6 +134,7 @@ def _is_other_death(subject: Candidate, process: Candidate, evidence: Evidence) 
     }
     return (
         not outage.opened_by
+        and outage.sites.isdisjoint(_finding(subject).cause_sites)
         and evidence.service(process.service).is_down
         and process.service in with_dependencies(outage.services, manifest)
         and own.isdisjoint(with_dependencies((process.service,), manifest))

@@ -9,7 +9,13 @@ outside the scope is a separate incident, and so is one that begins later (``sym
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.consensus.cluster.finding_refs import is_site_subject, is_visitors, machine_subject
+from engine.checks.sites.catalogue import WALK_CHECKS
+from engine.consensus.cluster.finding_refs import (
+    finding_digest,
+    is_site_subject,
+    is_visitors,
+    machine_subject,
+)
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import siblings_of
 from engine.consensus.state_machine import (
@@ -17,7 +23,7 @@ from engine.consensus.state_machine import (
     IncidentStateMachine,
     IncidentStatus,
 )
-from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause, incident_cause
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, ServiceName, SignalKind, SourceKind
 from engine.symptoms.call_graph import entry_services, graph_of
@@ -121,18 +127,38 @@ def split_off_services(
 
 
 def moved_findings(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> set[bytes]:
-    """Return the findings that a later incident cites, in services that do not need this one's dead process."""
-    cause = incident_cause(machine, incident)
-    if cause.status is not CauseStatus.CONFIRMED or cause.finding is not None:
-        return set()
-    later = (it.key for it in machine.incidents.values() if it.opened_at > incident.opened_at)
-    return {
-        source.digest
-        for case in filter(None, map(machine.cases.get, later))
-        for source, agents in case.sources.items()
-        if source.kind is SourceKind.CHECK and machine.says_enough(agents)
-        if is_independent_backend(source.service, cause.service, machine.manifest)
-    }
+    """Return the findings that a later incident cites, and that this one's confirmed cause does not explain.
+
+    Either their service does not need this one's dead process, or a walk has told the causes apart.
+    """
+    cause, moved = incident_cause(machine, incident), set[bytes]()
+    if cause.status is not CauseStatus.CONFIRMED:
+        return moved
+    for later in (it for it in machine.incidents.values() if it.opened_at > incident.opened_at):
+        case = machine.cases.get(later.key)
+        overlaps = not incident.closed_at or later.opened_at < incident.closed_at
+        is_apart = overlaps and _differ_by_walk(cause, incident_cause(machine, later))
+        moved.update(
+            source.digest
+            for source, agents in (case.sources.items() if case is not None else ())
+            if source.kind is SourceKind.CHECK and machine.says_enough(agents)
+            if is_apart
+            or (
+                cause.finding is None
+                and is_independent_backend(source.service, cause.service, machine.manifest)
+            )
+        )
+    return moved
+
+
+def _differ_by_walk(cause: IncidentCause, other: IncidentCause) -> bool:
+    """Check whether ``other`` is confirmed and is not ``cause``, and a walk has reproduced one of the two."""
+    found = [it.finding for it in (cause, other) if it.finding is not None]
+    return (
+        other.status is CauseStatus.CONFIRMED
+        and any(it.check == walked.id for it in found for walked in WALK_CHECKS)
+        and len({*map(finding_digest, found)}) == len(found)
+    )
 
 
 def suspects(

@@ -167,12 +167,15 @@ class WalkCollector(Collector):
         for it in _findings(down, chains):
             first = found.get(it.identity, it)
             affected = tuple(dict.fromkeys((*first.affected, *it.affected)))
-            found[it.identity] = replace(first, affected=affected)
+            sites = tuple(dict.fromkeys((*first.cause_sites, *it.cause_sites)))
+            found[it.identity] = replace(first, affected=affected, cause_sites=sites)
         # One walk may miss a cause, because the line that leads to it was logged late.
         missed = {it.identity: it for it in self._result.findings if it.identity not in found}
         kept = {key: it for key, it in missed.items() if down and key not in self._missed}
         self._missed = set(kept)
         findings = (*found.values(), *kept.values())
+        shared = {site: it.cause_sites for it in findings for site in it.cause_sites}
+        chains = [replace(it, cause_sites=shared.get(it.site, ())) for it in chains]
         return CollectorResult(findings, chains=tuple(chains), walked_ms=now_ms)
 
 
@@ -181,8 +184,11 @@ def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:
     if not walk.is_site:
         behind = (name for it in system_map.sites if it.proxy == walk.target for name in it.callees)
         return RequestChain("", (walk.target, *behind), lines)
-    callees = (name for it in system_map.sites if it.name == walk.target for name in it.callees)
-    return RequestChain(walk.target, tuple(callees), lines)
+    sites = [it for it in system_map.sites if it.name == walk.target]
+    callees = (name for it in sites for name in it.callees)
+    route = walk.cause.route if walk.cause is not None else ""
+    routes = tuple((it.proxy, route) for it in sites if route)
+    return RequestChain(walk.target, tuple(callees), lines, routes=routes)
 
 
 def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator[CheckFinding]:
@@ -200,4 +206,5 @@ def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator
                 service=service,
                 affected=tuple(it for it in affected if it != service),
                 chain=chain.lines,
+                cause_sites=(walk.target,) if walk.is_site else (),
             )

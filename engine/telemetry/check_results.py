@@ -75,6 +75,9 @@ class TrackedFinding(NamedTuple):
     client_block: ClientBlock | None = None
     value: int = 0
     """The check's latest measurement."""
+    cause_sites: frozenset[str] = frozenset()
+    """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
+    is_walked: bool = False
 
     @property
     def service(self) -> ServiceName:
@@ -294,6 +297,8 @@ class CheckResults:
             outage_of=finding.outage_of,
             client_block=finding.client_block,
             value=finding.value,
+            cause_sites=frozenset(finding.cause_sites),
+            is_walked=bool(finding.chain),
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

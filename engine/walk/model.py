@@ -63,6 +63,8 @@ class Cause(msgspec.Struct, frozen=True):
     """The node that found the cause. Empty in a walk that stays on one machine."""
     is_repair: bool = False
     """Whether ``next_command`` removes the cause. Any other command only shows something."""
+    route: str = ""
+    """The visitors' failing route, if the proxy's log ties it to this cause."""
 
 
 class FirewallTest(NamedTuple):

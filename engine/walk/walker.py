@@ -4,6 +4,8 @@ import errno
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from engine.checks.model import CheckedObject
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import PageTarget
@@ -317,7 +319,7 @@ def _follow_others(
     if visits is not None and is_outage:
         inquiry.steps.append(Step("visitors", StepResult.FAILED, _described(visits)))
     if visits is not None and (cause := _login_failure(site, visits, inquiry, services, system)):
-        return cause
+        return replace(cause, route=visits.route)
     if visits is not None and is_outage:
         path = visits.route.partition(" ")[2]
         routes = (it for it in site.routes if it.upstreams and path.startswith(it.path.rstrip("/")))

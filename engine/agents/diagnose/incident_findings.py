@@ -30,6 +30,7 @@ from engine.diagnosis.direct_causes import (
     cut_off_by,
     explains,
     fits,
+    is_of_other_site,
     may_be_effect,
     may_follow,
     onset_fits,
@@ -74,7 +75,7 @@ class IncidentFindings:
         self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
         """The critical findings that each incident has had, until they are cleared."""
         self._released: dict[IncidentKey, set[SignalId]] = {}
-        """The signals from access logs that each incident's confirmed cause cannot explain."""
+        """The signals from access logs and probes that each incident's cause cannot explain."""
         self.diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
         self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
         """The findings that the last update dropped because their check has long been unable to run."""
@@ -99,6 +100,7 @@ class IncidentFindings:
                 if it.is_critical and (digest in known or self._belongs(it, incident))
             }
             self._release_other_traffic(incident)
+            self._release_other_sites(incident)
             self.expired[incident.key] = [
                 it
                 for digest, it in known.items()
@@ -123,6 +125,16 @@ class IncidentFindings:
         for it in visits:
             if signal_of(it, manifest) in released:
                 del own[it.digest]
+
+    def _release_other_sites(self, incident: IncidentLifecycleState) -> None:
+        """Give up the symptoms that walks have traced to another cause, even if they belonged before."""
+        own, outage = self._own[incident.key], self._outages[incident.key]
+        others = [own.pop(it.digest) for it in [*own.values()] if is_of_other_site(it, outage)]
+        manifest = self._council.manifest
+        kept = {signal_of(it, manifest) for it in own.values() if it.is_site_outage}
+        self._released[incident.key] |= {
+            signal_of(it, manifest) for it in others if it.is_traffic
+        } - kept
 
     @property
     def onsets_ms(self) -> dict[IncidentKey, int]:
@@ -224,7 +236,28 @@ class IncidentFindings:
                 if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
             )
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
-        return Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
+        outage = Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
+        if leading := self._leading_symptoms(incident, now_ms):
+            sites = [it.cause_sites or {it.site} for it in leading]
+            return outage._replace(
+                sites=frozenset[str]().union(*sites) if {""} not in sites else frozenset(),
+                is_reproduced=all(it.cause_sites for it in leading),
+            )
+        return outage._replace(sites=known.sites) if known is not None else outage
+
+    def _leading_symptoms(
+        self, incident: IncidentLifecycleState, now_ms: int
+    ) -> list[TrackedFinding]:
+        """Return the current findings behind the first failure of visits. A site's probe comes first."""
+        manifest, released = self._council.manifest, self._released.get(incident.key, set())
+        current = [it for it in self._window.checks.critical(now_ms) if it.is_traffic]
+        signals = [it.signal for it in incident.anomalies if is_visitors(it.signal.caller)]
+        signals = signals or [signal_of(it, manifest) for it in self.findings_of(incident)]
+        for findings in ([it for it in current if it.is_site_outage], current):
+            for signal in (it for it in signals if it not in released):
+                if found := [it for it in findings if signal_of(it, manifest) == signal]:
+                    return found
+        return []
 
     def _onset_ms(self, incident: IncidentLifecycleState, now_ms: int) -> int:
         """Return when an incident's symptoms began. Used when this agent first sees the incident."""

@@ -5,6 +5,7 @@
 set -u
 . "$(dirname "$0")/../common/hosts.sh"
 SETTINGS=$(on server sh -c 'echo ~nodered')/.node-red/settings.js CALENDARS=/var/lib/radicale/collections/collection-root
+PASSWORDS=/etc/nginx/calendar.htpasswd
 
 server() { on server "$@"; }
 start() { server sh -c 'systemctl reset-failed "$0"; systemctl start "$0"' "$1"; }
@@ -46,5 +47,9 @@ case "$*" in
 "settings-typo off")
   ! server grep -q '1880;' $SETTINGS || server sed -i 's/1880;/1880,/' $SETTINGS
   is_listening 1880 || { server systemctl restart nodered && retry 60 is_listening 1880; } ;;
+
+"two-faults on") server sh -ec 'systemctl stop mariadb; chmod 600 "$0"' $PASSWORDS ;;
+"two-faults check") [ "$(server stat -c %a $PASSWORDS)" = 600 ] || ! server systemctl is-active -q mariadb ;;
+"two-faults off") server chmod 644 $PASSWORDS && start mariadb ;;
 *) echo "Unknown scenario: $*. See fleet.toml." >&2; exit 2 ;;
 esac

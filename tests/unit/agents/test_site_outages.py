@@ -61,11 +61,12 @@ BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.te
 
 @pytest.fixture
 def server():
+    return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, UNRESPONSIVE)})
+
+
+def server_with(checks):
     calls = (*FLEET.call[:-1], CallSpec(PROXY, WIKI), CallSpec(PROXY, WORKER))
-    found = Site(
-        checks=CHECKS | {it.id: it for it in (SITE_DOWN, UNRESPONSIVE)},
-        fleet=replace(FLEET, call=calls),
-    )
+    found = Site(checks=checks, fleet=replace(FLEET, call=calls))
     for window in found.windows:
         window.checks.sites = {
             name: model.Site(

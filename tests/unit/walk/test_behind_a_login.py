@@ -64,6 +64,7 @@ def test_an_unreadable_password_file_is_the_proxys_fault_until_it_is_repaired(ho
     walk = walked(host, needs_login=True)
     assert (walk.state, walk.cause.is_confirmed) == (Availability.DOWN, True)
     assert walk.cause.summary.startswith(f"proxy runs as nobody and cannot read {users}")
+    assert walk.cause.route == "GET /"
     users.chmod(0o644)
     walk = walked(host, needs_login=True)
     assert walk.state is Availability.UNKNOWN
