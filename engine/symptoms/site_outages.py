@@ -110,7 +110,7 @@ def awaits_site_probe(window: SlidingWindow, failing: Collection[ServiceName], n
     """Check whether ``failing`` serves one of several sites, and no probe shows yet which is down."""
     sites = window.checks.sites.values()
     if len(sites) < 2 or any(
-        it.is_site_outage and it.service in failing for it in window.checks.critical(now_ms)
+        it.failed_sites and it.service in failing for it in window.checks.critical(now_ms)
     ):
         return False
     if any(window.is_halted(it, now_ms) for it in failing):
@@ -122,8 +122,9 @@ def awaits_site_probe(window: SlidingWindow, failing: Collection[ServiceName], n
 
 def services_of_failing_sites(window: SlidingWindow, now_ms: int) -> set[ServiceName]:
     """Return the services of the sites that are down, unless that is all sites, which locates nothing."""
-    down = {it.site: it.service for it in window.checks.critical(now_ms) if it.is_site_outage}
-    return set(down.values()) if window.checks.sites.keys() - down.keys() else set()
+    failing = [it for it in window.checks.critical(now_ms) if it.failed_sites]
+    others = set(window.checks.sites).difference(*(it.failed_sites for it in failing))
+    return {it.service for it in failing} if others else set()
 
 
 def only_site_of(window: SlidingWindow, services: Collection[ServiceName]) -> str:

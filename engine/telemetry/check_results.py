@@ -97,6 +97,13 @@ class TrackedFinding(NamedTuple):
         return self.check.id == SITE_DOWN.id
 
     @property
+    def failed_sites(self) -> frozenset[str]:
+        """The sites that a probe or a walk has shown to fail with this symptom."""
+        if self.is_site_outage:
+            return frozenset({self.site})
+        return self.cause_sites if self.is_traffic else frozenset()
+
+    @property
     def is_network(self) -> bool:
         """Whether a host is down or a network path is broken."""
         return self.check.id in NETWORK_CHECK_IDS

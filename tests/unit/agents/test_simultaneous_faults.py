@@ -72,6 +72,7 @@ def test_a_stopped_database_and_an_unreadable_file_are_two_incidents(
         name: failing_sites(build_summary(it, server.council).findings)
         for name, it in by_cause.items()
     }
+    assert by_cause[PROXY].subject == PROXY
     assert sites[DB] == ["shop.test"]
     assert "shop.test" not in sites[PROXY]
 
