@@ -93,6 +93,9 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
         return  # The engine runs only on Linux.
     if missing(BASE_PACKAGES):
         return  # The other checks need these packages. The fix is already printed.
+    from engine.cli.doctor_isolation import log_parser_findings
+
+    yield from log_parser_findings()
     if config is not None:
         from engine.cli.doctor_settings import examine_settings
 

@@ -10,12 +10,14 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.installed_units import installed_units
 from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.host.confined import WorkerError
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.isolation.accounts import LOG_GROUPS, WEB, user_name
 from engine.telemetry.log_rotation import current_file
@@ -37,6 +39,27 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
     with suppress(OSError):
         trusted.append(Path(paths.settings_place.read_text().strip()))
     yield from replaceable_files(trusted)
+
+
+def log_parser_findings() -> Iterator[DoctorFinding]:
+    """Report whether root can confine the parser of access logs here. Yield nothing for other users."""
+    if os.geteuid() != 0:
+        return
+    try:
+        obstacle = LOG_PARSER.obstacle()
+    except WorkerError as error:
+        detail = f"access logs cannot be checked, because {error.strerror}"
+        yield DoctorFinding("log parser", DoctorStatus.WARN, detail)
+        return
+    finally:
+        LOG_PARSER.close()
+    if obstacle:
+        detail = f"root parses access logs itself, because no worker can be confined ({obstacle})"
+        fix = "on x86-64 or ARM64, allow seccomp, the uid 65534, CAP_SETUID, CAP_SETGID and CAP_SETPCAP"
+        yield DoctorFinding("log parser", DoctorStatus.WARN, detail, fix)
+    else:
+        detail = "access logs are parsed in a worker without privileges"
+        yield DoctorFinding("log parser", DoctorStatus.OK, detail)
 
 
 def _logs_hidden_from_agents(paths: DataPaths) -> Iterator[DoctorFinding]:

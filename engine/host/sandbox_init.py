@@ -2,7 +2,7 @@
 
 ``sandbox.py`` runs this file as root in a new interpreter, so it imports only the standard library.
 Each file system is covered by an overlay in memory. A socket or a FIFO has another inode there, and
-therefore leads to no process of the machine.
+therefore leads to no process of the machine. ``confined_init.py`` shares the public functions.
 """
 
 import ctypes
@@ -19,7 +19,7 @@ import stat
 import struct
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -32,6 +32,9 @@ _NAMESPACES = 0x0002_0000 | 0x0400_0000 | 0x0800_0000 | 0x2000_0000 | 0x4000_000
 _READ_ONLY, _NO_SUID, _NO_DEVICES, _NO_EXEC, _REMOUNT = 1, 2, 4, 8, 32
 _BIND, _MOVE, _ALL_PRIVATE = 0x1000, 0x2000, 0x4_4000
 _SET_DEATH_SIGNAL, _SET_SECCOMP, _DROP_CAPABILITY, _NO_NEW_PRIVILEGES = 1, 22, 24, 38
+_SET_DUMPABLE = 4
+_LOAD, _EQUALS, _AT_LEAST, _RETURN = 0x20, 0x15, 0x35, 0x06
+_ALLOW, _FAIL_WITH = (_RETURN, 0, 0, 0x7FFF_0000), 0x5_0000
 _SET_INTERFACE_FLAGS, _CAPABILITY_VERSION = 0x8914, 0x2008_0522
 _SYSTEM_CALLS = {
     "x86_64": (0xC000_003E, 41, (248, 249, 250, 425)),
@@ -167,26 +170,43 @@ def _empty_large(paths: Iterable[Path]) -> int:
     return count
 
 
+def is_supported_cpu() -> bool:
+    """Check whether the numbers of this interpreter's system calls are known."""
+    return os.uname().machine in _SYSTEM_CALLS and sys.maxsize >= 1 << 32
+
+
+def _install_filter(rules: list[tuple[int, int, int, int]], error: int) -> None:
+    """Apply seccomp ``rules`` to a call's number. A call that they do not decide fails with ``error``."""
+    deny = (_RETURN, 0, 0, _FAIL_WITH | error)
+    head = [(_LOAD, 0, 0, 4), (_EQUALS, 1, 0, _SYSTEM_CALLS[os.uname().machine][0]), deny]
+    head += [(_LOAD, 0, 0, 0), (_AT_LEAST, 0, 1, 0x4000_0000), deny]
+    program = [*head, *rules, deny]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *it) for it in program))
+    _call("prctl", _SET_SECCOMP, 2, struct.pack("HP", len(program), ctypes.addressof(code)), 0, 0)
+
+
+def allow_only(numbers: Iterable[int]) -> None:
+    """Make every system call fail from now on, except those with these numbers."""
+    rules = [it for number in numbers for it in ((_EQUALS, 0, 1, number), _ALLOW)]
+    _install_filter(rules, errno.EPERM)
+
+
 def _filter_system_calls() -> None:
     """Deny what no namespace separates: the keyrings, and sockets such as those to a hypervisor."""
-    architecture, socket_call, denied = _SYSTEM_CALLS[os.uname().machine]
-    load, equals, at_least, result = 0x20, 0x15, 0x35, 0x06
-    allow, deny = (result, 0, 0, 0x7FFF_0000), (result, 0, 0, 0x5_0000 | errno.ENOSYS)
-    rules = [(load, 0, 0, 4), (equals, 1, 0, architecture), deny]
-    rules += [(load, 0, 0, 0), (at_least, 0, 1, 0x4000_0000), deny]
-    rules += (it for number in denied for it in ((equals, 0, 1, number), deny))
-    rules += [(equals, 1, 0, socket_call), allow, (load, 0, 0, 16)]
+    _, socket_call, denied = _SYSTEM_CALLS[os.uname().machine]
+    deny = (_RETURN, 0, 0, _FAIL_WITH | errno.ENOSYS)
+    rules = [it for number in denied for it in ((_EQUALS, 0, 1, number), deny)]
+    rules += [(_EQUALS, 1, 0, socket_call), _ALLOW, (_LOAD, 0, 0, 16)]
     families = (socket.AF_UNIX, socket.AF_INET, socket.AF_INET6, socket.AF_NETLINK)
-    rules += (it for family in families for it in ((equals, 0, 1, int(family)), allow))
-    rules.append(deny)
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *it) for it in rules))
-    _call("prctl", _SET_SECCOMP, 2, struct.pack("HP", len(rules), ctypes.addressof(code)), 0, 0)
+    rules += (it for family in families for it in ((_EQUALS, 0, 1, int(family)), _ALLOW))
+    _install_filter(rules, errno.ENOSYS)
 
 
-def _give_up_rights(request: dict[str, Any]) -> None:
-    uid, gid, groups = request["user"]
+def drop_privileges(user: tuple[int, int, Sequence[int]], capabilities: Collection[int]) -> None:
+    """Take the uid, the gid and the groups in ``user`` for good, and keep at most ``capabilities``."""
+    uid, gid, groups = user
     last = int(Path("/proc/sys/kernel/cap_last_cap").read_text())
-    for number in set(range(last + 1)) - set(request["capabilities"]):
+    for number in set(range(last + 1)) - set(capabilities):
         _call("prctl", _DROP_CAPABILITY, number, 0, 0, 0)
     # With a limit of 1, the kernel does not start the machine's handler of core dumps either.
     with suppress(ValueError):
@@ -196,9 +216,23 @@ def _give_up_rights(request: dict[str, Any]) -> None:
     os.setuid(uid)
     header, sets = struct.pack("Ii", _CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
     _call("capget", header, sets)
-    kept = sets[1] & sum(1 << it for it in request["capabilities"])
+    kept = sets[1] & sum(1 << it for it in capabilities)
     _call("capset", header, struct.pack("6I", kept, kept, 0, 0, 0, 0))
     _call("prctl", _NO_NEW_PRIVILEGES, 1, 0, 0, 0)
+
+
+def forbid_tracing() -> None:
+    """Keep other processes of the same user from reading this one's memory and descriptors."""
+    _call("prctl", _SET_DUMPABLE, 0, 0, 0, 0)
+
+
+def exit_with_parent() -> None:
+    """Have the kernel kill this process when the thread that started it ends."""
+    _call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
+
+
+def _give_up_rights(request: dict[str, Any]) -> None:
+    drop_privileges(request["user"], request["capabilities"])
     _filter_system_calls()
 
 
@@ -222,7 +256,7 @@ def _run(request: dict[str, Any]) -> tuple[int, str]:
 
 
 def _serve(request: dict[str, Any]) -> dict[str, object]:
-    _call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
+    exit_with_parent()
     omitted = _enter_view()
     was_queried = _start_network()
     Path("/proc/self/oom_score_adj").write_text("1000")
@@ -252,7 +286,7 @@ def _main() -> None:
     request = json.load(sys.stdin)
     signal.alarm(request["lifetime_s"])  # The sandbox also ends if its caller was killed.
     try:
-        if os.uname().machine not in _SYSTEM_CALLS or sys.maxsize < 1 << 32:
+        if not is_supported_cpu():
             sys.exit("this CPU architecture is not supported")
         _call("unshare", _NAMESPACES)
         if pid := os.fork():

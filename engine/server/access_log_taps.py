@@ -5,11 +5,11 @@ engine receive the failed requests and all other lines, but hardly any successfu
 """
 
 import shlex
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-import msgspec
-
+from engine.checks.traffic.batches import Runner, in_batches, parse_journal_lines, run_here
 from engine.checks.traffic.streams import AccessLogStream
 
 __all__ = ["JournalTap", "LogTap", "StreamTap", "recent_lines_command"]
@@ -19,7 +19,7 @@ class LogTap(Protocol):
     """A reader that sees the lines of a shared log before its clients do."""
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
-        """Inspect log lines, and return those that the log's clients need."""
+        """Inspect log lines, and return those that the log's clients need. This call may block."""
         ...
 
     def set_error(self, error: str) -> None:
@@ -42,41 +42,46 @@ class StreamTap:
         self._stream.error = error
 
 
-class _JournalEntry(msgspec.Struct):
-    message: str = msgspec.field(name="MESSAGE")
-    unit: str = msgspec.field(name="_SYSTEMD_UNIT", default="")
-    user_unit: str = msgspec.field(name="_SYSTEMD_USER_UNIT", default="")
-
-
-_decode_entry = msgspec.json.Decoder(_JournalEntry).decode
-
-
 class JournalTap:
     """A filter that passes the access log lines in ``journalctl --output=json`` to the traffic checks.
 
     It handles several systemd units.
     """
 
-    def __init__(self, streams: Mapping[str, AccessLogStream]) -> None:
-        """Pass the messages of each unit to its entry in ``streams``."""
+    def __init__(self, streams: Mapping[str, AccessLogStream], run: Runner = run_here) -> None:
+        """Pass the messages of each unit to its entry in ``streams``. ``run`` parses the journal."""
+        self._run = run
         self._streams = streams
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
         """Pass journal lines to the traffic checks, and return all except those of successful requests."""
-        return [it for it in lines if self._is_needed(it)]
+        successes = set[int]()
+        for stream, texts in self._messages_by_stream(lines).items():
+            found = stream.find_successes(list(texts.values()))
+            successes.update(position for at, position in enumerate(texts) if at in found)
+        return [it for position, it in enumerate(lines) if position not in successes]
 
     def set_error(self, error: str) -> None:
         """Record why the journal cannot be followed."""
         for stream in self._streams.values():
             stream.error = error
 
-    def _is_needed(self, line: bytes) -> bool:
+    def _messages_by_stream(
+        self, lines: Sequence[bytes]
+    ) -> dict[AccessLogStream, dict[int, bytes]]:
+        """Return the texts for each stream, by the positions of their lines."""
+        found = defaultdict[AccessLogStream, dict[int, bytes]](dict)
+        messages = (
+            it for batch in in_batches(lines) for it in self._run(parse_journal_lines, batch)
+        )
         try:
-            entry = _decode_entry(line)
-        except (ValueError, RecursionError):
-            return True
-        stream = self._streams.get(entry.user_unit) or self._streams.get(entry.unit)
-        return stream is None or bool(stream.feed([entry.message.encode()]))
+            for position, it in enumerate(messages):
+                if stream := self._streams.get(it.user_unit) or self._streams.get(it.unit):
+                    found[stream][position] = it.text
+        except OSError as error:
+            for stream in self._streams.values():
+                stream.parse_error = error.strerror or str(error)
+        return found
 
 
 def recent_lines_command(follow: Sequence[str]) -> str:

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from engine.changes.read.host.definitions import manager_user
+from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.checks.traffic.streams import AccessLogStream
 from engine.config.host_services import host_service
 from engine.config.loader import EngineSettings, LogFile
@@ -162,7 +163,7 @@ class LogSources:
         return log_of_actuator(self._actuator, name) if self._actuator is not None else None
 
     def _access_stream(self, service: str, command: str) -> AccessLogStream:
-        self.access_streams.append(AccessLogStream(service, command))
+        self.access_streams.append(AccessLogStream(service, command, LOG_PARSER.call))
         return self.access_streams[-1]
 
     def _run(
@@ -189,7 +190,8 @@ class LogSources:
                     service, recent_journal_line(unit, 200, user=user, uid=uid)
                 )
                 for unit, service in units.items()
-            }
+            },
+            LOG_PARSER.call,
         )
         opened = self._share(name, journalctl(tuple(units), user=user, uid=uid))
         journal = JournalFollower(tuple(units), self._clock, user=user, opened=opened, uid=uid)

@@ -5,6 +5,7 @@ import time
 from collections import deque
 from collections.abc import Sequence
 
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.server.access_log_taps import LogTap
 from engine.telemetry.log_commands import (
     READ_BYTES,
@@ -13,6 +14,7 @@ from engine.telemetry.log_commands import (
     STEADY_S,
     TOOL_MESSAGE_PREFIX,
     Argv,
+    CommandOutput,
     LogOpener,
     command_output,
 )
@@ -33,6 +35,38 @@ LOOKBACK_S = 15
 """How far back to read after switching process instances, to include the cause of an exit."""
 FIRST_CLIENT_WAIT_S = 3.0
 """How long a tapped log waits for a client, which may want to resume from an earlier time."""
+TAP_INTERVAL_S = 0.2
+"""A tap gets lines at most this often, unless ``READ_BYTES`` are waiting. Each call wakes a process."""
+
+
+class _BatchedOutput:
+    """A command's output, in which small chunks that follow each other quickly are joined."""
+
+    def __init__(self, output: CommandOutput, interval_s: float) -> None:
+        self._output = output
+        self._interval_s = interval_s
+        self._due_s = 0.0
+        self._reading = asyncio.ensure_future(output.read(READ_BYTES))
+
+    async def read(self, timeout_s: float) -> bytes | None:
+        """Return the next bytes, empty bytes at the end, or None if nothing arrived in time."""
+        batch = bytearray()
+        while timeout_s > 0 and len(batch) < READ_BYTES:
+            if not (await asyncio.wait([self._reading], timeout=timeout_s))[0]:
+                break
+            if self._reading.exception() or not self._reading.result():
+                return bytes(batch) or self._reading.result()
+            batch += self._reading.result()
+            self._reading = asyncio.ensure_future(self._output.read(READ_BYTES))
+            timeout_s = self._due_s - time.monotonic()
+        if not batch:
+            return None
+        self._due_s = time.monotonic() + self._interval_s
+        return bytes(batch)
+
+    async def close(self) -> None:
+        self._reading.cancel()
+        await asyncio.gather(self._reading, return_exceptions=True)
 
 
 class SharedLog:
@@ -138,15 +172,14 @@ class SharedLog:
             async with output as printed:
                 if self._tap is not None:
                     self._tap.set_error("")
-                reading = asyncio.ensure_future(printed.read(READ_BYTES))
+                batches = _BatchedOutput(printed, TAP_INTERVAL_S if self._tap else 0)
                 try:
                     while True:
-                        await asyncio.wait([reading], timeout=SOURCE_CHECK_INTERVAL_S)
-                        if not reading.done():
+                        chunk = await batches.read(SOURCE_CHECK_INTERVAL_S)
+                        if chunk is None:
                             if tuple(self._argv(0)) != chosen:
                                 return None
                             continue
-                        chunk = reading.result()
                         if not chunk:
                             return own if own or argv[0] not in SEPARATE_STDERR_TOOLS else None
                         found = lines.feed(chunk)
@@ -155,22 +188,21 @@ class SharedLog:
                             own,
                         )
                         self._pass_on(
-                            self._tapped(
+                            await self._tapped(
                                 [it for it in found if not it.startswith(TOOL_MESSAGE_PREFIX)]
                             )
                         )
-                        reading = asyncio.ensure_future(printed.read(READ_BYTES))
                 finally:
-                    reading.cancel()
-                    await asyncio.wait([reading])
+                    await batches.close()
         except OSError as error:
             return TOOL_MESSAGE_PREFIX + str(error).encode()
 
-    def _tapped(self, lines: list[bytes]) -> list[bytes]:
+    async def _tapped(self, lines: list[bytes]) -> list[bytes]:
         """Return the lines that the tap leaves. One line a second shows that the log is alive."""
-        if self._tap is None:
+        if self._tap is None or not lines:
             return lines
-        return self._tap.feed(lines) or (lines[-1:] if int(time.time()) != self._passed_s else [])
+        needed = await run_in_daemon_thread(self._tap.feed, lines)
+        return needed or (lines[-1:] if int(time.time()) != self._passed_s else [])
 
     def _pass_on(self, lines: Sequence[bytes]) -> None:
         if not lines:

@@ -5,7 +5,8 @@ from typing import Protocol
 
 import msgspec
 
-from engine.checks.traffic.streams import is_access_line, is_successful_request
+from engine.checks.traffic.formats import is_successful_request
+from engine.checks.traffic.streams import is_access_line
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.internal_errors import InternalErrors

@@ -61,6 +61,8 @@ MAX_ROUTES_PER_SERVICE = 10
 SEARCH_INTERVAL_MS = 30_000
 QUICK_SEARCH_INTERVAL_MS = 3_000
 SAMPLING_SHOWN_MS = 60_000
+PARSE_ERROR_SHOWN_MS = 60_000
+"""A log counts as not checked for this long after its parser has lost lines."""
 SITE_SPAN_MS = 300_000
 RANK_PAGES_MS = 3_000
 BLOCK_KEPT_MS = 5_000
@@ -109,6 +111,8 @@ class _Log:
         self.monitor = monitor
         self.skipped = 0
         self.skipped_ms = -SAMPLING_SHOWN_MS
+        self.parse_error = ""
+        self.parse_error_ms = 0
         self.is_busy = False
         self.has_backlog = False
         self.sampled_until_ms = 0
@@ -126,7 +130,7 @@ class _Log:
     def declare(self, declared: DeclaredLog | None) -> None:
         self._declared_site, self._sites = declared.only_site if declared else "", None
         if isinstance(self.source, AccessLogFiles):
-            self.source.declare(declared.parse if declared else None)
+            self.source.declare(declared)
 
     @property
     def has_requests(self) -> bool:
@@ -138,6 +142,12 @@ class _Log:
             return self.source.read(limit)
         self.source.limit = limit
         return self.source.drain()
+
+    def update_parse_error(self, now_ms: int) -> None:
+        if error := self.source.parse_error:
+            self.source.parse_error, self.parse_error, self.parse_error_ms = "", error, now_ms
+        elif now_ms - self.parse_error_ms >= PARSE_ERROR_SHOWN_MS:
+            self.parse_error = ""
 
 
 class TrafficCollector(Collector):
@@ -262,6 +272,7 @@ class TrafficCollector(Collector):
                 complete_since_ms[log.service] = max(
                     samples.complete_since_ms,
                     log.skipped_ms,
+                    log.parse_error_ms,
                     log.sampled_until_ms,
                     complete_since_ms.get(log.service, 0),
                 )
@@ -503,6 +514,7 @@ class TrafficCollector(Collector):
 
     def _read(self, log: _Log, now_ms: int, limit: int) -> None:
         requests, skipped = log.read(limit)
+        log.update_parse_error(now_ms)
         service = self._services.get(log.service)
         # A database may log a statement that contains an access line.
         if not log.has_requests or (service is not None and service.kind != "http"):
@@ -518,7 +530,7 @@ class TrafficCollector(Collector):
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
             self._add_totals(log.service, upstream, counts, weight)
-        if isinstance(log.source, AccessLogStream) and log.source.error:
+        if log.parse_error or (isinstance(log.source, AccessLogStream) and log.source.error):
             log.monitor.silence.interrupt()
 
     def _add_totals(
@@ -703,6 +715,10 @@ class TrafficCollector(Collector):
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"
+            if self._services[name].kind == "http" and (
+                lost := next((it.parse_error for it in logs if it.parse_error), "")
+            ):
+                error = f"Lines in the log of {name} were not checked, because {lost}."
             files = (it.source for it in logs if isinstance(it.source, AccessLogFiles))
             if full := next(filter(None, (it.path_on_full_disk() for it in files)), ""):
                 error = (

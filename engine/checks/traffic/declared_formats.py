@@ -4,7 +4,7 @@ import posixpath
 import re
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from engine.checks.traffic.formats import (
     CLIENT_HEADERS,
@@ -13,7 +13,9 @@ from engine.checks.traffic.formats import (
     parse_json,
     request_of_fields,
 )
-from engine.topology.proxy.model import ProxyConfig
+
+if TYPE_CHECKING:
+    from engine.topology.proxy.model import ProxyConfig
 
 MAX_FORMAT_CHARS, MAX_FORMATS_PER_LOG = 4_096, 8
 _VARIABLE = re.compile(r"\$(\{\w+\}|\w+)", re.ASCII)
@@ -63,7 +65,7 @@ class DeclaredLog(NamedTuple):
         return request
 
 
-def declared_logs(config: ProxyConfig, paths: Mapping[str, str]) -> dict[str, DeclaredLog]:
+def declared_logs(config: "ProxyConfig", paths: Mapping[str, str]) -> dict[str, DeclaredLog]:
     """Return what ``config`` states about each open file in ``paths``, under the file's key."""
     writers = dict[str, list[tuple[tuple[str, ...], str]]]()
     for host in config.hosts:

@@ -8,7 +8,7 @@ import re
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -29,17 +29,17 @@ FORMAT_SWITCH_LINES = 20
 """Lines of another format, with none of the detected format between them, that change the format."""
 
 
-class Request(msgspec.Struct, gc=False):
+class Request(msgspec.Struct, array_like=True, gc=False):
     """The fields of one access log line. All texts are untrusted."""
 
     method: str
     target: str
     """The path with its query string."""
-    status: int
+    status: Annotated[int, msgspec.Meta(ge=0, le=999)]
     client: str = ""
     """The address of the peer that connected. Empty if the format has none."""
     agent: str = ""
-    duration_ms: int = UNKNOWN_DURATION
+    duration_ms: Annotated[int, msgspec.Meta(ge=-(10**9), le=10**9)] = UNKNOWN_DURATION
     upstream: str = ""
     forwarded_for: str = ""
     stamp: str = ""
@@ -82,6 +82,15 @@ _ENVOY = re.compile(
     r"(?: \S+ \S+ \S+ (\S+))?"
 )
 """Envoy's default format. The optional parts are Istio's additions."""
+_SUCCESS = re.compile(
+    # The common format and Envoy, then HAProxy without a termination flag.
+    rb'[^"]{0,200}+(?<=\] )"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}" [23]\d\d [\d-]'
+    rb'|[^"]{0,300}?/\d++ [23]\d\d \d++ \S++ \S++ --\S\S \d++/'
+)
+_JSON_SUCCESS = re.compile(
+    # Traefik, then Caddy. A quote inside a JSON string is escaped, so a client cannot forge these.
+    rb'"DownstreamStatus":[23]\d\d,|"status":[23]\d\d,"resp_headers":'
+)
 
 _DURATION_KEYS: Mapping[str, float] = {
     # The upstream's time comes first, because the total includes slow downloads by the client.
@@ -117,6 +126,13 @@ _STAMP_KEYS = (
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 _decode_object = msgspec.json.Decoder(dict[str, Any]).decode
+
+
+def is_successful_request(line: bytes) -> bool:
+    """Check cheaply whether ``line`` is an access line with a 2xx or 3xx status."""
+    if line.startswith(b"{"):
+        return _JSON_SUCCESS.search(line) is not None
+    return b" HTTP/" in line and _SUCCESS.match(line) is not None
 
 
 def parse_common(line: str) -> Request | None:
@@ -250,7 +266,14 @@ def _caddy_request(fields: dict[str, Any], stamp: str) -> Request | None:
     agent = str(agents[0]) if isinstance(agents, list) and agents else ""
     stamp = stamp or _first_text(fields, _STAMP_KEYS)
     return Request(
-        method, target, status, client, agent, duration_ms, stamp=stamp, host=_asked_host(request)
+        method,
+        target,
+        int(status),
+        client,
+        agent,
+        duration_ms,
+        stamp=stamp,
+        host=_asked_host(request),
     )
 
 
@@ -373,48 +396,48 @@ def span_seconds(requests: Sequence[Request]) -> float:
 PARSERS: tuple[Parser, ...] = (parse_json, parse_common, parse_haproxy, parse_envoy, parse_uvicorn)
 
 
-class AccessLogParser:
+class FormatState(msgspec.Struct, frozen=True):
+    """What the earlier lines of a log have shown about its format."""
+
+    detected: Annotated[int, msgspec.Meta(ge=-1, lt=len(PARSERS))] = -1
+    """The position of the detected format in ``PARSERS``, or -1."""
+    others: int = 0
+    """The lines of other formats since the last one of the detected format."""
+    has_declared_line: bool = False
+
+    @property
+    def has_format(self) -> bool:
+        """Whether the log has contained an access line."""
+        return self.detected >= 0 or self.has_declared_line
+
+
+class FormatDetector:
     """A parser for one log, which detects the log's format and then accepts only that format.
 
     A server that logs each request in two formats is therefore counted once.
     """
 
-    def __init__(self) -> None:
-        self._parser: Parser | None = None
-        self._others = 0
-        self.declared: Parser | None = None
+    def __init__(self, state: FormatState, declared: Parser | None = None) -> None:
+        self._parser = PARSERS[state.detected] if state.detected >= 0 else None
+        self._others = state.others
+        self.declared = declared
         """The parser of the configured format. Lines from before a reload may have another."""
-        self._has_declared_line = False
-        self._layouts: set[int] = set()
-        self._recent = deque[Request](maxlen=MAX_REPEAT_DISTANCE)
+        self._has_declared_line = state.has_declared_line
 
     @property
-    def has_format(self) -> bool:
-        """Whether the log has contained an access line."""
-        return self._parser is not None or self._has_declared_line
+    def state(self) -> FormatState:
+        """The state from which another detector can continue."""
+        detected = PARSERS.index(self._parser) if self._parser else -1
+        return FormatState(detected, self._others, self._has_declared_line)
 
     def parse(self, line: bytes) -> Request | None:
         """Return the request in ``line``, or None if it is not an access line of this log."""
         if len(line) > MAX_LINE_BYTES:
             return None
         text = line.decode(errors="replace").rstrip()
-        if self.declared is None:
-            return self._detect(text)
-        request = self.declared(text)
+        request = self.declared(text) if self.declared else None
         self._has_declared_line |= request is not None
-        request = request or self._detect(text)
-        return None if request is None or self._is_repeated(request) else request
-
-    def _is_repeated(self, request: Request) -> bool:
-        """Check whether a recent line in another format has the same request, and complete that one."""
-        self._layouts.add(request.layout)
-        for earlier in reversed(self._recent) if len(self._layouts) > 1 else ():
-            if earlier.layout != request.layout and _is_same(earlier, request):
-                self._recent.remove(earlier)
-                earlier.fill_from(request)
-                return True
-        self._recent.append(request)
-        return False
+        return request or self._detect(text)
 
     def _detect(self, text: str) -> Request | None:
         if self._parser is not None and (request := self._parser(text)) is not None:
@@ -430,6 +453,48 @@ class AccessLogParser:
                     return request
                 break
         return None
+
+
+class RepeatFilter:
+    """Merges the lines that one request has in several declared formats of a log."""
+
+    def __init__(self) -> None:
+        self._first_layout: int | None = None
+        self._is_mixed = False
+        self._recent = deque[Request](maxlen=MAX_REPEAT_DISTANCE)
+
+    def first(self, request: Request | None) -> Request | None:
+        """Return ``request``, unless a recent line in another format has it. Complete that one then."""
+        if request is None:
+            return None
+        if self._first_layout is None:
+            self._first_layout = request.layout
+        self._is_mixed |= request.layout != self._first_layout
+        for earlier in reversed(self._recent) if self._is_mixed else ():
+            if earlier.layout != request.layout and _is_same(earlier, request):
+                self._recent.remove(earlier)
+                earlier.fill_from(request)
+                return None
+        self._recent.append(request)
+        return request
+
+
+class AccessLogParser(FormatDetector):
+    """A parser that reads a whole log in this process, and returns each request once."""
+
+    def __init__(self) -> None:
+        super().__init__(FormatState())
+        self._repeats = RepeatFilter()
+
+    @property
+    def has_format(self) -> bool:
+        """Whether the log has contained an access line."""
+        return self.state.has_format
+
+    def parse(self, line: bytes) -> Request | None:
+        """Return the request in ``line``, or None if it is no access line or repeats a request."""
+        request = super().parse(line)
+        return self._repeats.first(request) if self.declared else request
 
 
 def _is_same(one: Request, other: Request) -> bool:

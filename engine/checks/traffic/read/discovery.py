@@ -15,6 +15,7 @@ from engine.checks.traffic.read.processes import (
     web_server_of,
     written_files,
 )
+from engine.host.confined import WorkerError
 from engine.topology.proxy.read import config_of_processes
 
 MAX_LOGS_PER_SERVICE = 128
@@ -38,7 +39,7 @@ class FoundLogs(msgspec.Struct):
     denied: str = ""
     """A file or directory that may hide an access log and cannot be read."""
     error: str = ""
-    """Why a file that the settings name cannot be read."""
+    """Why a file that the settings name cannot be read, or why a file was not parsed."""
     declared: dict[str, DeclaredLog] | None = None
     """What the configuration states about each log, by ``log_name``. None if it was not read."""
     skipped: set[str] = set()
@@ -101,7 +102,7 @@ def find_access_logs(
             ):
                 found.add(name, file)
         except OSError as error:
-            if file.identity in certain:
+            if file.identity in certain or isinstance(error, WorkerError):
                 found.error = (
                     f"The access log {file.path} cannot be read: {error.strerror or error}."
                 )

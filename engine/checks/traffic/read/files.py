@@ -4,10 +4,15 @@ import os
 import re
 import stat
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
-from engine.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser, Parser, Request
+from engine.checks.traffic.batches import Declaration, FileBatch, in_batches, parse_file_lines
+from engine.checks.traffic.declared_formats import DeclaredLog
+from engine.checks.traffic.formats import MAX_LINE_BYTES, FormatState, Parser, RepeatFilter, Request
 from engine.checks.traffic.read.processes import WrittenFile
+from engine.checks.traffic.read.worker import LOG_PARSER
+from engine.host.confined import WorkerError
 
 MAX_READ_BYTES = 8 << 20
 """Bytes read from one file in one run. Older new lines are skipped, and their number is estimated."""
@@ -17,6 +22,8 @@ BACKLOG_BYTES = 1 << 20
 SAMPLES = 16
 """Earlier parts of a busy log that are read too. Each is half as far again from the end as the last."""
 MIN_UNKNOWN_LINES = 20
+MAX_SNIFFED_FILES = 1_024
+"""The files whose kind is remembered until they change, so that a search wakes no parser."""
 
 _ROTATION_SUFFIX = re.compile(r"[-._]\d{4}[-._\dT]{4,}\d|[-.]\d+$")
 
@@ -119,13 +126,21 @@ def is_access_log(file: WrittenFile) -> bool:
     """Check whether the end of ``file`` contains an access line.
 
     Raises:
-        OSError: The file cannot be read.
+        OSError: The file cannot be read or parsed.
     """
-    opened, parser = OpenFile(file), AccessLogParser()
+    status = Path(file.link).stat()
+    return _has_access_line(file, (status.st_size, status.st_ctime_ns))
+
+
+@lru_cache(maxsize=MAX_SNIFFED_FILES)
+def _has_access_line(file: WrittenFile, _version: tuple[int, int]) -> bool:
+    opened = OpenFile(file)
     try:
-        return any(map(parser.parse, opened.read(SNIFF_BYTES)[0]))
+        lines = opened.read(SNIFF_BYTES)[0]
     finally:
         opened.close()
+    batches = (FileBatch(it, FormatState()) for it in in_batches(lines))
+    return any(LOG_PARSER.call(parse_file_lines, it).state.has_format for it in batches)
 
 
 class AccessLogFiles:
@@ -135,24 +150,28 @@ class AccessLogFiles:
         self._open: dict[tuple[int, int], OpenFile] = {}
         self._retired: list[OpenFile] = []
         """Files that are closed after their last lines have been read."""
-        self._parser = AccessLogParser()
+        self.parse_error = ""
+        """Why ``read`` lost lines without parsing them. The collector clears this."""
+        self._state = FormatState()
+        self._declared: Declaration | Parser | None = None
+        self._repeats = RepeatFilter()
         self._unknown_lines = 0
         """The number of lines since the last one that was understood."""
 
-    def declare(self, parser: Parser | None) -> None:
-        """Use the ``parser`` of the configured format before those of the detected ones."""
-        self._parser.declared = parser
+    def declare(self, parser: DeclaredLog | Parser | None) -> None:
+        """Try the configured format before the detected ones. A function runs in this process."""
+        self._declared = Declaration.of(parser) if isinstance(parser, DeclaredLog) else parser
 
     @property
     def has_unknown_format(self) -> bool:
         """Whether the latest lines were not understood. An application's log also has other lines."""
-        is_mixed = self.has_format and self._parser.declared is None
+        is_mixed = self.has_format and self._declared is None
         return self._unknown_lines >= MIN_UNKNOWN_LINES and not is_mixed
 
     @property
     def has_format(self) -> bool:
         """Whether the log has contained an access line."""
-        return self._parser.has_format
+        return self._state.has_format
 
     def has_moved(self) -> bool:
         """Check whether a file was rotated or closed, so that the log must be searched again."""
@@ -181,7 +200,11 @@ class AccessLogFiles:
         self.follow([it.file for it in self._open.values() if not it.is_deleted])
 
     def backlog(self, tail_bytes: int = BACKLOG_BYTES) -> tuple[list[Request], int]:
-        """Return the requests at the end of the files, and when the last was written."""
+        """Return the requests at the end of the files, and when the last was written.
+
+        Raises:
+            OSError: The files cannot be read or parsed.
+        """
         files = sorted(self._open.values(), key=lambda it: it.written_ms)
         lines = [line for it in files for line in it.read(tail_bytes)[0]]
         return self._parse(lines), files[-1].written_ms if files else 0
@@ -190,7 +213,7 @@ class AccessLogFiles:
         """Return some of the requests that precede those of ``backlog``."""
         oldest = min(self._open.values(), key=lambda it: it.written_ms, default=None)
         lines = oldest.samples_before(tail_bytes) if oldest else []
-        return list(filter(None, map(self._parser.parse, lines)))
+        return list(filter(None, self._parse_each(lines)))
 
     def read(self, limit: int) -> tuple[list[Request], int]:
         """Return the requests among the newest ``limit`` new lines, and the number of lines skipped."""
@@ -202,7 +225,11 @@ class AccessLogFiles:
                 skipped += missed
         while self._retired:
             self._retired.pop().close()
-        return self._parse(lines[-limit:]), skipped + max(0, len(lines) - limit)
+        try:
+            return self._parse(lines[-limit:]), skipped + max(0, len(lines) - limit)
+        except WorkerError as error:
+            self.parse_error = error.strerror or str(error)
+            return [], 0
 
     def close(self) -> None:
         """Close all files."""
@@ -210,8 +237,19 @@ class AccessLogFiles:
             file.close()
         self._open, self._retired = {}, []
 
+    def _parse_each(self, lines: list[bytes]) -> list[Request | None]:
+        parsed, declared = list[Request | None](), self._declared
+        for batch in in_batches(lines):
+            if callable(declared):
+                found = parse_file_lines(FileBatch(batch, self._state), declared)
+            else:
+                found = LOG_PARSER.call(parse_file_lines, FileBatch(batch, self._state, declared))
+            self._state = found.state
+            parsed += found.requests
+        return list(map(self._repeats.first, parsed)) if declared else parsed
+
     def _parse(self, lines: list[bytes]) -> list[Request]:
-        parsed = list(map(self._parser.parse, lines))
+        parsed = self._parse_each(lines)
         known = (at for at, it in enumerate(reversed(parsed)) if it is not None)
         self._unknown_lines = next(known, self._unknown_lines + len(lines))
         return list(filter(None, parsed))

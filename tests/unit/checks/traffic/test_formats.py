@@ -10,9 +10,14 @@ from pathlib import Path
 import pytest
 
 from engine.checks.traffic.clients import ClientResolver, is_robot
-from engine.checks.traffic.formats import AccessLogParser, Request, stamp_seconds
+from engine.checks.traffic.formats import (
+    AccessLogParser,
+    Request,
+    is_successful_request,
+    stamp_seconds,
+)
 from engine.checks.traffic.routes import MAX_ROUTES, RouteTable, path_of
-from engine.checks.traffic.streams import AccessLogStream, is_successful_request
+from engine.checks.traffic.streams import AccessLogStream
 
 SAMPLES = sorted((Path(__file__).parent / "samples").iterdir())
 COMBINED = '203.0.113.9 - - [26/Dec/2026:15:06:40 +0000] "GET /a HTTP/1.1" 200 2 "-" "curl/8"'
