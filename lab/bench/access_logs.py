@@ -1,5 +1,6 @@
 """Benchmark of the CPU time that the traffic checks need for a busy access log."""
 
+import os
 import random
 import resource
 import shutil
@@ -13,7 +14,9 @@ import msgspec
 
 from engine.checks.collector import CheckContext
 from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.core.procfs.read import read_process_stat
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
@@ -97,7 +100,11 @@ def _line(name: str, rng: random.Random) -> str:
 
 
 def _collector_s(log: Path, seconds: list[bytes]) -> float:
-    """Return the CPU time to read, parse, count and test all lines, one second at a time."""
+    """Return the CPU time to read, parse, count and test all lines, one second at a time.
+
+    For root, this includes the time of the confined worker.
+    """
+    LOG_PARSER.obstacle()  # The worker's start is no cost of a line.
     collector = TrafficCollector(TrafficConfig((AccessLogConfig("proxy", str(log)),)))
     cpu_s, now_ms = 0.0, 1_767_268_800_000
     with log.open("wb", buffering=0) as file:
@@ -105,13 +112,18 @@ def _collector_s(log: Path, seconds: list[bytes]) -> float:
         for lines in seconds:
             file.write(lines)
             now_ms += 1_000
-            began_s = process_time()
+            began_s = _cpu_s()
             result = collector.collect(CheckContext(now_ms=now_ms))
-            cpu_s += process_time() - began_s
+            cpu_s += _cpu_s() - began_s
     collector.close()
     if (counted := sum(it.requests for it in result.traffic)) != SECONDS * LINES_PER_S:
         raise ValueError(f"the collector counted {counted} of {SECONDS * LINES_PER_S} requests")
     return cpu_s
+
+
+def _cpu_s() -> float:
+    worker = read_process_stat(pid) if (pid := LOG_PARSER.pid) else None
+    return process_time() + (worker.cpu_ticks / os.sysconf("SC_CLK_TCK") if worker else 0)
 
 
 def _goaccess_s(program: str, log: Path, seconds: list[bytes]) -> float:
