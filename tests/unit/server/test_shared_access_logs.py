@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
@@ -14,6 +14,7 @@ from engine.config.loader import EngineSettings
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.remediation.resources.bindings import Binding, Compose, Systemd
+from engine.server import shared_log
 from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
 from tests.until import until
@@ -110,6 +111,34 @@ async def test_containers_are_followed_without_a_process_for_each(
     assert [it.status for it in own.access_streams[0].drain()[0]] == [200] * 50 + [502]
     assert seen.count(GOOD.encode()) < 25
     assert len(calls.read_text().splitlines()) == 1
+
+
+async def test_a_tap_gets_quick_lines_together_and_before_an_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(shared_log, "TAP_INTERVAL_S", 3_600)
+    monkeypatch.setattr(shared_log, "FIRST_CLIENT_WAIT_S", 0)
+    chunks, seen = [b"line\n"] * 50, list[int | str]()
+
+    class Log:
+        async def read(self, _most: int) -> bytes:
+            if not chunks:
+                raise OSError("closed")
+            return chunks.pop()
+
+        def feed(self, lines: list[bytes]) -> list[bytes]:
+            seen.append(len(lines))
+            return lines
+
+        def set_error(self, error: str) -> None:
+            seen.append(error)
+
+    log = shared_log.SharedLog(lambda _: ["log"], lambda _: nullcontext(Log()), Log())
+    following = asyncio.create_task(log.follow_for_tap())
+    await until(lambda: "closed" in seen)
+    following.cancel()
+    await asyncio.wait([following])
+    assert seen[:4] == ["", 1, 49, "closed"]
 
 
 async def test_all_agents_share_one_journalctl(
