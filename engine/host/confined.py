@@ -172,7 +172,7 @@ class _WorkerProcess:
     def wait_until_confined(self) -> str:
         """Return "", or why the process cannot be confined."""
         try:
-            reply = self._receive(time.monotonic() + START_TIMEOUT_S)
+            reply = bytes(self._receive(time.monotonic() + START_TIMEOUT_S))
         except EOFError:
             code = self._child.wait()
             if code < 0 and code != -signal.SIGSYS:
