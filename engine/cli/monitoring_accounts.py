@@ -24,7 +24,12 @@ from engine.checks.datastores.read.accounts import (
     new_account,
     write_manual_script,
 )
-from engine.checks.datastores.read.credentials import account_file, load_account, save_account
+from engine.checks.datastores.read.credentials import (
+    account_file,
+    is_pending,
+    load_account,
+    save_account,
+)
 from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.cli.prompts import TerminalPrompter
@@ -144,8 +149,9 @@ def offer_accounts(
 def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: bool) -> None:
     name, kind = access.service, access.type
     stored = load_account(paths.credentials, name)
+    script = account_file(paths.credentials, name, "setup")
     if stored and not login_error(access, access.account_logins()):
-        account_file(paths.credentials, name, "setup").unlink(missing_ok=True)
+        script.unlink(missing_ok=True)
         _print(f"{name} already has the monitoring account {stored.user}")
         return
     if kind is StoreType.REDIS and not login_error(access, access.administrator_logins()):
@@ -166,17 +172,22 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
         return
     answer = _agrees_to_signals(access, yes=yes, is_observed=is_observed)
     account = stored if stored and stored.type is kind else new_account(kind)
-    account, may_signal = replace(account, may_end_sessions=answer), bool(answer)
+    is_new = account is not stored or is_pending(paths.credentials, name)
+    account = replace(account, may_end_sessions=answer, needs_setup=is_new)
     paths.make()
+    # The script comes first, because it keeps a running instance from using the new account.
+    command = write_manual_script(access, account, paths.credentials, may_signal=bool(answer))
     save_account(paths.credentials, name, account)
     try:
-        create_account(access, account, may_signal=may_signal)
+        create_account(access, account, may_signal=bool(answer))
     except StoreError as error:
         _print(
             f"could not create the account in {name}: {error}",
             "To create it yourself, run this with the login options of the store's administrator:",
-            f"  {write_manual_script(access, account, paths.credentials, may_signal=may_signal)}",
+            f"  {command}",
         )
+        if resume := access.resume_command():
+            _print("The checks do not try the account until you have then run:", f"  {resume}")
         if kind is StoreType.REDIS:
             _print(
                 "To keep the account after a restart, run ACL SAVE if the server has an ACL file, or "
@@ -185,6 +196,8 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
                 f"  {shlex.join(redis_arguments(account.password))}",
             )
         return
+    script.unlink()
+    access.rejected_logins.remove()
     _print(
         f"created {account.user} in {name}; its password is in {paths.credentials}",
         f"to remove the account, run: {_removal_command(access)}",

@@ -18,9 +18,10 @@ from engine.checks.datastores.read.access import (
     UnsupportedError,
     locate,
 )
-from engine.checks.datastores.read.base import REST_FACTOR, RETRY_DENIED_MS
+from engine.checks.datastores.read.base import REST_FACTOR
 from engine.checks.datastores.read.mysql_connection import MysqlConnection
 from engine.checks.datastores.read.postgres_connection import PostgresConnection
+from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.types import ChangeKind
 
@@ -185,7 +186,9 @@ class SchemaObserver(Observer):
     def _refresh(self, name: str, kind: StoreType, server: _Server, context: CheckContext) -> None:
         config = self._settings.get(name, DatastoreConfig())
         try:
-            access = locate(name, kind, config, context.services, self._credentials_dir)
+            access = locate(
+                name, kind, config, context.services, self._credentials_dir, context.now_ms
+            )
             logins = access.account_logins() + access.administrator_logins()
         except CheckUnavailableError:
             return  # The server is down, which the checks report.
@@ -200,7 +203,7 @@ class SchemaObserver(Observer):
         try:
             (_read_postgres if kind is StoreType.POSTGRES else _read_mysql)(access, server)
         except AccessDeniedError as error:
-            server.denied_logins = logins
+            server.denied_logins = access.account_logins() + access.administrator_logins()
             server.problem = (
                 f"The schema of {name} cannot be read: {error}. {access.how_to_grant()}"
             )
@@ -241,7 +244,9 @@ def _read_postgres(access: StoreAccess, server: _Server) -> None:
         if name == access.config.database or server.fingerprints.get(name) in (denied, unserved):
             continue
         try:
-            opened = access.connect(partial(PostgresConnection, database=name), [first.login])
+            opened = access.connect(
+                partial(PostgresConnection, database=name), [first.login], is_other_database=True
+            )
         except (AccessDeniedError, UnsupportedError) as error:
             server.fingerprints[name] = unserved if isinstance(error, UnsupportedError) else denied
             continue

@@ -2,8 +2,10 @@
 
 import os
 import re
+import shlex
 import socket
 import ssl
+import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
@@ -18,10 +20,12 @@ from engine.checks.datastores.read.credentials import (
     StoredAccount,
     account_file,
     configured_password,
+    is_pending,
     load_account,
 )
 from engine.checks.datastores.read.postgres_image import image_superuser
 from engine.checks.datastores.read.processes import ServerProcess
+from engine.checks.datastores.read.rejections import Attempt, RejectedLogins, Rejection
 from engine.checks.datastores.settings import (
     DEFAULT_PORTS,
     DatastoreConfig,
@@ -42,8 +46,6 @@ CONSOLE = "pgbouncer"
 """The database of PgBouncer's admin console, and the user as which its own Unix user logs in."""
 MAX_ENDPOINTS = 3
 _PEER_AUTHENTICATED = (StoreType.POSTGRES, StoreType.PGBOUNCER)
-_WRONG_PASSWORD = ("1045", "28P01")
-"""The error codes of MySQL and PostgreSQL."""
 _WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
 _RABBITMQ_OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 25672, 61613})
 
@@ -61,6 +63,10 @@ class StoreError(Exception):
 
 class AccessDeniedError(StoreError):
     """A store has rejected the login, or the account lacks a privilege."""
+
+
+class LoginRejectedError(AccessDeniedError):
+    """A store has rejected the account or its password, which may count towards a lock."""
 
 
 class StoreFullError(StoreError):
@@ -98,6 +104,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     credentials_dir: Path | None = None
     configured_name: str = ""
     """The service's name in the settings, if it differs from ``service``."""
+    now_ms: int | None = None
+    """The time of the reading. By default it is that of the system."""
 
     @property
     def port(self) -> int:
@@ -105,10 +113,17 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         return next((it.port for it in self.endpoints if it.port), 0)
 
     def account_logins(self) -> list[Login]:
-        """Return the ways to log in with the monitoring account, which is either configured or saved by ``connect``."""
+        """Return the ways to log in with the monitoring account, which is either configured or saved by ``connect``.
+
+        There are none if the account has not been created, or while its password counts as rejected.
+        """
+        return [it for it in self._all_account_logins() if not self._rejection_of(it)]
+
+    def _all_account_logins(self) -> list[Login]:
         user, password = self.config.user, configured_password(self.config)
         if not (user or password):
-            if (stored := self._stored_account()) is None:
+            stored = self._stored_account()
+            if stored is None or is_pending(self.credentials_dir, self._stored_name):
                 return []
             user, password = stored.user, stored.password
         endpoints = self.endpoints
@@ -116,6 +131,30 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             # Distributions allow only peer authentication on the Unix socket.
             endpoints = tuple(sorted(endpoints, key=lambda it: bool(it.path)))
         return [Login(endpoint=it, user=user, password=password) for it in endpoints]
+
+    @property
+    def _stored_name(self) -> str:
+        return self.configured_name or self.service
+
+    @property
+    def rejected_logins(self) -> RejectedLogins:
+        """The record of the passwords that this store has rejected."""
+        pid, is_mysql = self.server.pid if self.server else 0, self.type is StoreType.MYSQL
+        return RejectedLogins(self.credentials_dir, self._stored_name, pid, locks_accounts=is_mysql)
+
+    def _attempt(self, login: Login) -> Attempt:
+        # A password is as wrong at the next TCP address.
+        is_socket = bool(login.endpoint.path)
+        return Attempt.of(self.config.address, login.user, login.password, is_socket=is_socket)
+
+    def _time_ms(self) -> int:
+        return int(time.time() * 1000) if self.now_ms is None else self.now_ms
+
+    def _rejection_of(self, login: Login) -> Rejection | None:
+        return self.rejected_logins.forbidding(self._attempt(login), self._time_ms())
+
+    def _account_rejection(self) -> Rejection | None:
+        return next(filter(None, map(self._rejection_of, self._all_account_logins())), None)
 
     def consent(self) -> SessionConsent:
         """Return what the user has stored about ending this store's sessions."""
@@ -127,7 +166,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def _stored_account(self) -> StoredAccount | None:
-        stored = load_account(self.credentials_dir, self.configured_name or self.service)
+        stored = load_account(self.credentials_dir, self._stored_name)
         return stored if stored and stored.type is self.type else None
 
     def administrator_logins(self, *, is_consented: bool = False) -> list[Login]:
@@ -157,8 +196,12 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         self,
         driver: Callable[["StoreAccess", Login], ConnectionT],
         logins: Sequence[Login] | None = None,
+        *,
+        is_other_database: bool = False,
     ) -> ConnectionT:
         """Return a connection with the first of ``logins`` that works. By default, accounts come first.
+
+        Another database of the server may have other rules, so the caller remembers its rejections.
 
         Raises:
             StoreError: No login works.
@@ -166,22 +209,36 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         errors: list[StoreError] = []
         if logins is None:
             logins = self.account_logins() + self.administrator_logins()
-        rejected: set[tuple[str, str, bool]] = set()
         for login in logins:
-            # A password is as wrong at the next TCP address, and each attempt counts towards a lock.
-            if (attempt := (login.user, login.password, bool(login.endpoint.path))) in rejected:
-                continue
             try:
-                return driver(self, login)
+                if login.is_administrator or is_other_database:
+                    return driver(self, login)
+                return self._log_in_to_account(driver, login)
             except StoreError as error:
                 errors.append(error)
-                if error.code in _WRONG_PASSWORD:
-                    rejected.add(attempt)
         # A full server may still admit its administrator, so all logins are tried first.
         for kind in (StoreFullError, AccessDeniedError):
             if worst := next((it for it in errors if isinstance(it, kind)), None):
                 raise worst
-        raise errors[0] if errors else AccessDeniedError("there is no monitoring account")
+        if errors:
+            raise errors[0]
+        rejection = self._account_rejection()
+        raise AccessDeniedError(rejection.reason if rejection else "there is no monitoring account")
+
+    def _log_in_to_account(
+        self, driver: Callable[["StoreAccess", Login], ConnectionT], login: Login
+    ) -> ConnectionT:
+        record, attempt = self.rejected_logins, self._attempt(login)
+        with record.lock:
+            if earlier := self._rejection_of(login):
+                raise LoginRejectedError(earlier.reason)
+            try:
+                connection = driver(self, login)
+            except LoginRejectedError as error:
+                record.add(attempt, self._time_ms(), str(error))
+                raise
+            record.remove(attempt)
+            return connection
 
     def open_socket(self, login: Login) -> socket.socket:
         """Connect to the login's endpoint.
@@ -216,15 +273,28 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
 
     def how_to_grant(self) -> str:
         """Return the sentence that tells the user how to give the monitor access."""
-        table = f"[checks.datastore.{self.configured_name or self.service}]"
+        advice = self._how_to_create()
+        is_waiting = not self.config.user and is_pending(self.credentials_dir, self._stored_name)
+        if not (is_waiting or self._account_rejection()):
+            return advice
+        step = f"run `{command}`" if (command := self.resume_command()) else "restart the instance"
+        return f"{advice} Then {step}, so that the checks try the account."
+
+    def resume_command(self) -> str:
+        """Return the command with which the user reports that the account is ready, or "" if none is needed."""
+        files = self.rejected_logins.files()
+        if self.credentials_dir and is_pending(self.credentials_dir, self._stored_name):
+            files.append(account_file(self.credentials_dir, self._stored_name, "setup"))
+        return shlex.join(["rm", *map(str, files)]) if files else ""
+
+    def _how_to_create(self) -> str:
+        table = f"[checks.datastore.{self._stored_name}]"
         if self.type is StoreType.PGBOUNCER:
             return f"Set user and password_file in {table} to a user in PgBouncer's stats_users."
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
         if self.credentials_dir is not None:
-            script = account_file(
-                self.credentials_dir, self.configured_name or self.service, "setup"
-            )
+            script = account_file(self.credentials_dir, self._stored_name, "setup")
             if os.access(script, os.F_OK):
                 return (
                     f"To create the account, run the statements in {script} as the administrator."
@@ -283,6 +353,7 @@ def locate(
     config: DatastoreConfig,
     services: Sequence[ServiceTarget],
     credentials_dir: Path | None,
+    now_ms: int | None = None,
 ) -> StoreAccess:
     """Find the current addresses of a store.
 
@@ -319,6 +390,7 @@ def locate(
         endpoints=tuple(endpoints),
         credentials_dir=credentials_dir,
         configured_name=target.configured_name,
+        now_ms=now_ms,
     )
 
 

@@ -109,6 +109,7 @@ def write_manual_script(
             for statement in statements
         ]
         command = shlex.join(["sh", str(path)])
+    directory.mkdir(mode=0o700, exist_ok=True)
     replace_file(path, "\n".join(statements) + "\n", mode=0o600)
     return command
 

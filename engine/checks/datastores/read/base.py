@@ -26,13 +26,12 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.processes import find_server
+from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.read.socket_tables import tcp_connections
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckFinding, CollectorStatus
 
-RETRY_DENIED_MS = 900_000
-"""Time until a rejected login is repeated. Each attempt writes an error to the store's log."""
 MAX_RETRY_MS = 60_000
 """The longest pause between other failed attempts. It grows with the duration of the failure."""
 BUSY_CONNECTION_MS = 10_000
@@ -150,7 +149,9 @@ class StoreCollector(Collector, Generic[ConnectionT]):
                 # The store may have been restarted, with another process and address.
                 self.close()
         name = self.store.service
-        access = locate(name, self.type, self._config, context.services, self._credentials_dir)
+        access = locate(
+            name, self.type, self._config, context.services, self._credentials_dir, context.now_ms
+        )
         self.store = access.describe()
         try:
             self._open = (access, self._connect(access, context.now_ms))
@@ -194,6 +195,8 @@ class StoreCollector(Collector, Generic[ConnectionT]):
             wait_ms = min((now_ms - since_ms) // 4, MAX_RETRY_MS)
             if isinstance(error, AccessDeniedError):
                 wait_ms = RETRY_DENIED_MS
+                # A rejected password has left the list, and is tried as soon as it returns.
+                logins = access.account_logins() + access.administrator_logins()
             self._failure = _Failure(logins, error, since_ms, now_ms + wait_ms)
             raise
 

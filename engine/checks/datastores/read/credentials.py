@@ -24,6 +24,8 @@ class StoredAccount(msgspec.Struct, frozen=True):
     password: str
     may_end_sessions: bool | None = None
     """The user's answer to that question. None if no answer was stored."""
+    needs_setup: bool = False
+    """Whether the account counts as not created for as long as its setup script exists."""
 
     def __repr__(self) -> str:
         return f"StoredAccount({self.type}, {self.user})"
@@ -43,6 +45,14 @@ def load_account(directory: Path | None, service: str) -> StoredAccount | None:
         return msgspec.json.decode(data, type=StoredAccount)
     except (OSError, Malformed, msgspec.DecodeError):
         return None
+
+
+def is_pending(directory: Path | None, service: str) -> bool:
+    """Check whether a stored account has not been created in its store yet."""
+    if directory is None or not os.access(account_file(directory, service, "setup"), os.F_OK):
+        return False
+    stored = load_account(directory, service)
+    return stored is not None and stored.needs_setup
 
 
 def save_account(directory: Path, service: str, account: StoredAccount) -> None:

@@ -12,13 +12,16 @@ from engine.checks.datastores.read.access import (
     TIMEOUT_S,
     AccessDeniedError,
     Login,
+    LoginRejectedError,
     StoreAccess,
     StoreError,
     StoreFullError,
 )
 
 _TOO_MANY_CONNECTIONS = 1040
-_DENIED = frozenset({1044, 1045, 1130, 1142, 1143, 1227, 1698, 1862, 3159})
+_DENIED = frozenset({1044, 1130, 1142, 1143, 1227, 1862, 3159})
+_REJECTED = frozenset({1045, 1698, 3118, 3955, 4150, 4151})
+"""The codes of a wrong password or an unknown user, and of a locked account in MySQL and MariaDB."""
 _CHANGES_NO_DATA = re.compile(r"SELECT\b|SHOW\b|KILL\b|IF EXISTS \(SELECT\b|CALL mysql\.rds_kill")
 _MARIADB_LIMITS = "SET STATEMENT max_statement_time = 3, lock_wait_timeout = 1 FOR"
 _MYSQL_LIMITS = "/*+ MAX_EXECUTION_TIME(3000) SET_VAR(lock_wait_timeout = 1) */"
@@ -112,4 +115,5 @@ def _store_error(error: Exception) -> StoreError:
     if code == _TOO_MANY_CONNECTIONS:
         return StoreFullError(str(message), str(code))
     kind = AccessDeniedError if code in _DENIED else StoreError
+    kind = LoginRejectedError if code in _REJECTED else kind
     return kind(str(message) or "the connection was closed", str(code))

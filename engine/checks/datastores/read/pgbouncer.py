@@ -64,6 +64,8 @@ class PgbouncerCollector(StoreCollector[Console]):
     def open(self, access: StoreAccess, login: Login) -> Console:
         try:
             return Console(access, login, CONSOLE)
+        except AccessDeniedError:
+            raise
         except StoreError as error:
             if any(it in str(error) for it in _REJECTIONS):
                 raise AccessDeniedError(str(error), error.code) from None

@@ -358,6 +358,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
                 self._keys[name] = access.connect(
                     partial(self._read_sequences, name),
                     [it for it in logins if (name, it.user) not in self._denied_reads],
+                    is_other_database=True,
                 )
             except UnsupportedError:
                 self._unserved.add(name)

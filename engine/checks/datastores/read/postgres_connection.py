@@ -11,6 +11,7 @@ from engine.checks.datastores.read.access import (
     CLIENT_NAME,
     AccessDeniedError,
     Login,
+    LoginRejectedError,
     StoreAccess,
     StoreError,
     StoreFullError,
@@ -24,7 +25,8 @@ _LOCAL_SETTINGS = (
     "SET LOCAL search_path = pg_catalog, pg_temp"
 )
 _TOO_MANY_CONNECTIONS = "53300"
-_DENIED = ("28000", "28P01", "42501", "3D000")
+_DENIED = ("28000", "42501", "3D000")
+_WRONG_PASSWORD = "28P01"  # noqa: S105 - An error code.
 _UNSUPPORTED = ("0A000", "42883")
 """The codes of an unsupported feature and of a missing function."""
 _NOT_POOLED = ("no such database", "bouncer config error")
@@ -113,4 +115,7 @@ def _store_error(error: Exception) -> StoreError:
     # Aurora rejects pg_current_wal_lsn() with a message about wal_level.
     if code in _UNSUPPORTED or message.startswith((*_NOT_POOLED, "wal_level must be")):
         return UnsupportedError(message, code)
+    # LDAP, PAM and PgBouncer have no code of their own for a wrong password.
+    if code == _WRONG_PASSWORD or "authentication failed" in message:
+        return LoginRejectedError(message, code)
     return (AccessDeniedError if code in _DENIED else StoreError)(message, code)

@@ -10,7 +10,13 @@ import msgspec
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueHistory, QueueReading
 from engine.checks.datastores.rabbitmq import ALARM, SETTLE_MS, BrokerNode, alarm_findings
-from engine.checks.datastores.read.access import AccessDeniedError, Login, StoreAccess, StoreError
+from engine.checks.datastores.read.access import (
+    AccessDeniedError,
+    Login,
+    LoginRejectedError,
+    StoreAccess,
+    StoreError,
+)
 from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.worker_activity import WorkerActivity
@@ -99,7 +105,8 @@ class ManagementApi:
         finally:
             connection.close()
         if status in (401, 403):
-            raise AccessDeniedError(f"the management API rejects the user {login.user}")
+            kind = LoginRejectedError if status == 401 else AccessDeniedError
+            raise kind(f"the management API rejects the user {login.user}")
         if status != 200:
             raise StoreError(f"the management API responds with HTTP {status}")
         try:

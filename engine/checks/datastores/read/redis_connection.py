@@ -10,6 +10,7 @@ from engine.checks.datastores.read.access import (
     TIMEOUT_S,
     AccessDeniedError,
     Login,
+    LoginRejectedError,
     StoreAccess,
     StoreError,
     StoreFullError,
@@ -54,12 +55,18 @@ class RedisConnection:
         """Whether the last ``ping`` showed that the server rejects writes after a failed save."""
         try:
             if login.password:
-                self.call("AUTH", *filter(None, [login.user]), login.password)
+                self._authenticate(login)
             self.ping()
             self.pipeline([("CLIENT", "SETNAME", CLIENT_NAME)])
         except StoreError:
             self.close()
             raise
+
+    def _authenticate(self, login: Login) -> None:
+        try:
+            self.call("AUTH", *filter(None, [login.user]), login.password)
+        except AccessDeniedError as error:
+            raise LoginRejectedError(str(error)) from None
 
     def pipeline(self, commands: Sequence[Command]) -> list[Any]:
         """Send commands together. The reply to a rejected command is a ``StoreError``."""

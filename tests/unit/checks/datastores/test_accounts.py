@@ -100,8 +100,9 @@ def test_the_manual_script_gives_access_to_a_redis_with_a_password(tmp_path, cap
     ):
         offer(process, paths, yes=True)
         script = paths.credentials / "db.setup"
-        assert str(script) in capsys.readouterr().out
+        assert f"rm {script}\n" in capsys.readouterr().out
         admin.execute_command(*script.read_text().split())
+        script.unlink()
         admin.sadd("queues", "mail")
         admin.lpush("queue:mail", *range(1_000))
         with closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor:
@@ -115,6 +116,7 @@ def test_the_printed_arguments_keep_the_account_of_a_redis_without_a_file(tmp_pa
     with redis(tmp_path, "--requirepass", "secret") as (process, _):
         offer(process, paths, yes=True)
     arguments = shlex.split(capsys.readouterr().out.splitlines()[-1])
+    (paths.credentials / "db.setup").unlink()
     with (
         redis(tmp_path, "--requirepass", "secret", *arguments) as (process, port),
         closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor,
