@@ -1,6 +1,7 @@
 """Recognises keys that have no label by their randomness. No I/O."""
 
 import re
+from itertools import pairwise
 from string import hexdigits
 
 from engine.core.secret_forms import MASK
@@ -11,6 +12,27 @@ MIN_WORD_SHARE = 0.6
 """Minimum share of word letters in an identifier. Random base64 has about a quarter."""
 _RANDOM = re.compile(rf"[A-Za-z0-9+/_-]{{{MIN_RANDOM_LENGTH},}}={{0,2}}")
 _WORD = re.compile(r"[A-Z]?(?=[a-z]{0,3}[aeiouy])[a-z]{3,}|[A-Z][aeiou][a-z]|Http")
+MAX_NAME_SCORE = 0
+"""The highest sum of ``_pair_score`` for a name. Fewer than 1 in 1,000 class names have more."""
+_COMMON_PAIRS = (
+    "a:bcdgilmnprstu b:al c:aehiklort d:aeio e:acdfglmnprstx f:eio g:er h:aeio i:abcdefglmnoprstvz "
+    "k:e l:aeilotu m:aeiop n:acdegiost o:cdlmnoprstuw p:aeloprt q:u r:aeimorsty s:cehiopstu "
+    "t:aehiorstuy u:blmnprst v:aei y:p z:e"
+)
+"""Each letter with its successors, for the 150 most frequent pairs in the names of Python libraries."""
+_OCCASIONAL_PAIRS = (
+    "a:fkvwxy b:ceijorsuy c:cdfmpsuxy d:bcdglmprstuy e:behioquvwy f:aflnrstuy g:aghilmnostu "
+    "h:mrtuy i:x j:eos k:ailsu l:bdgpsvy m:blmsu n:fhklmnpruv o:abefgikvxy p:cdhisuy q:l "
+    "r:cdfgklnpuv s:afgklmqwy t:cdflmpw u:acdefgio v:op w:aehinors x:ceiptx y:celmnstz z:ao"
+)
+"""The same for the next 180 pairs."""
+_LETTER_SCORES = {
+    row[0] + successor: score
+    for table, score in ((_COMMON_PAIRS, -2), (_OCCASIONAL_PAIRS, 0))
+    for row in table.split()
+    for successor in row[2:]
+}
+_HEX_PART = re.compile(r"(?<![A-Za-z\d])[\da-fA-F]{8,}(?![A-Za-z\d])")
 
 
 def mask_random(text: str) -> str:
@@ -36,7 +58,8 @@ def _without_random(match: re.Match[str]) -> str:
     In a path, only the random-looking segments are masked.
     """
     text = match[0]
-    if is_mixed_case_noise(text):
+    is_mixed = not (text.islower() or text.isupper())
+    if is_mixed_case_noise(text) or (is_mixed and _is_unlike_a_name(_HEX_PART.sub("", text))):
         return MASK
     return re.sub(
         r"[^/]+", lambda it: MASK if is_mixed_case_noise(it[0]) else _without_keys(it[0]), text
@@ -51,7 +74,27 @@ def _is_key(text: str) -> bool:
     if re.fullmatch(r"[0-9a-fA-F]+", text):
         return len(text) >= MIN_HEX_KEY_LENGTH
     has_scattered_digits = len(re.findall(r"\d+", text)) >= 3
-    return (len(text) >= MIN_RANDOM_LENGTH and has_scattered_digits) or is_mixed_case_noise(text)
+    if len(text) >= MIN_RANDOM_LENGTH and has_scattered_digits:
+        return True
+    return is_mixed_case_noise(text) or _is_unlike_a_name(text)
+
+
+def _is_unlike_a_name(text: str) -> bool:
+    """Check whether the neighbouring characters of ``text`` are more likely by chance than in a name."""
+    if len(text) < MIN_RANDOM_LENGTH:
+        return False
+    return sum(_pair_score(*it) for it in pairwise(text)) > MAX_NAME_SCORE
+
+
+def _pair_score(first: str, second: str) -> int:
+    """Return a score that is positive for a pair that is typical of keys, and negative for names."""
+    if not (first.isalnum() and second.isalnum()):
+        return -1
+    if first.isdigit() or second.isdigit():
+        return -1 if first.isdigit() and second.isdigit() else 2
+    if first.islower() and second.isupper():
+        return 1
+    return _LETTER_SCORES.get((first + second).lower(), 3) + second.isupper()
 
 
 def is_mixed_case_noise(text: str, min_length: int = MIN_RANDOM_LENGTH) -> bool:

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from engine.core.random_keys import replace_random_words
+from engine.core.redaction import redact_output
 from engine.telemetry.redaction import redact
 from engine.telemetry.severity import looks_like_failure
 from engine.telemetry.structured import structured_message
@@ -124,7 +125,8 @@ def _mask_cached(line: str) -> str:
             line = replace_random_words(line, "<value>")
         if needed in line:
             line = pattern.sub(placeholder, line)
-    return line
+    # The ledger gets a redacted template, which each agent compares with its own.
+    return redact_output(line)
 
 
 def _words(typed_line: str) -> list[str]:
