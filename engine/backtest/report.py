@@ -41,6 +41,7 @@ from engine.backtest.wording import (
 )
 from engine.checks.registry import CHECKS
 from engine.core.installation import COMMAND
+from engine.core.redacted_fields import redact_fields
 from engine.incidents.postmortem import as_markdown
 from engine.incidents.postmortem.blocks import (
     Block,
@@ -547,6 +548,7 @@ def _describe_fix(it: ComparedIncident, fix: BacktestProposal) -> list[str]:
 
 def render_markdown(report: BacktestReport, zone: tzinfo | None) -> str:
     """Render the report as Markdown for GitHub and GitLab, without the charts."""
+    report = redact_fields(report)
     words = _ReportSections(report, zone)
     lines = [f"# {_TITLE} {escape_markdown(words.period)}", _bullets(headline(report))]
     if cards := words.cards():
@@ -568,6 +570,7 @@ def _bullets(lines: Iterable[str]) -> str:
 
 def render_html(report: BacktestReport, zone: tzinfo | None) -> str:
     """Render the report as a self-contained HTML page."""
+    report = redact_fields(report)
     words, basis = _ReportSections(report, zone), report.basis
     cards = words.cards()
     page = ReportPage(
@@ -589,6 +592,7 @@ def render_html(report: BacktestReport, zone: tzinfo | None) -> str:
 
 def as_json(report: BacktestReport) -> str:
     """Render the complete report as JSON, with times in Unix seconds."""
+    report = redact_fields(report)
     incidents = [
         {
             "noticed": it.noticed,
