@@ -13,6 +13,7 @@ from engine.cli.service_argument import service_argument
 from engine.cli.submit import fetch_config_status, resolve_service, submit_and_wait
 from engine.consensus.cluster.operator_requests import DescribeChangeRequest
 from engine.core.installation import COMMAND
+from engine.core.ledger_texts import redact_operation
 from engine.core.types import ChangeDeclared, ChangeKind, CommandId, ServiceName
 from engine.stream.changes import ShownChange
 from engine.summary.names import labelled_change
@@ -81,7 +82,7 @@ async def _record(client: OperatorClient, args: argparse.Namespace) -> None:
     def declare(command: CommandId) -> ChangeDeclared:
         kind = ChangeKind(args.kind)
         record = ChangeDeclared(command, ServiceName(args.service), kind, args.name, at_ms)
-        signed.extend([record] if command else [])
+        signed.extend([redact_operation(record)] if command else [])
         return record
 
     await submit_and_wait(client, declare, SUBMIT_TIMEOUT_S)

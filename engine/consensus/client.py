@@ -13,6 +13,7 @@ from engine.consensus.messages import OrderedReply
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus
+from engine.core.ledger_texts import redact_operation
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Operation, Signed, Submission
 
@@ -94,7 +95,7 @@ class Submitter:
         self._waiting += 1
         try:
             async with self._room:
-                return await self._insist(self._next_counter(), tuple(operations))
+                return await self._insist(self._next_counter(), redact_operation(tuple(operations)))
         finally:
             self._waiting -= 1
 

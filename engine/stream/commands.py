@@ -9,6 +9,7 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.genesis import read as read_genesis
 from engine.consensus.ledger.epoch_file import EPOCHS_FILE_NAME, read_epoch_configs
 from engine.core.codec import decode, digest_of, encode
+from engine.core.ledger_texts import redact_operation
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError, Signer
 from engine.core.types import (
     MAX_TEXT,
@@ -309,8 +310,9 @@ class Operator:
         return CommandId(f"{self.name}-{self._counter}")
 
     def _signed(self, command: CommandId, operation: Operation, seen: str = "") -> SignedCommand:
+        operations = (redact_operation(operation),)
         submission = encode(
-            Submission(self._cluster, self.epoch, self.name, self._counter, (operation,))
+            Submission(self._cluster, self.epoch, self.name, self._counter, operations)
         )
         signature = self._signer.sign(Domain.SUBMISSION, submission)
         return SignedCommand(command, encode(Signed(submission, signature)), key=command, seen=seen)

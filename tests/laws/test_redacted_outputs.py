@@ -8,22 +8,66 @@ import string
 import sys
 import uuid
 from base64 import b64encode
+from datetime import UTC
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
+from typing import get_args, get_origin
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 import structlog
 
 from engine.assistant.mcp_tools.results import tool_result
+from engine.backtest.past_alerts import PastAlert
+from engine.backtest.report import as_json, render_html, render_markdown
 from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
 from engine.cli import status
 from engine.cli.redacted_output import redacted_output, reveal
+from engine.consensus.client import Submitter
+from engine.consensus.cluster import genesis
+from engine.consensus.state_machine.operation_sizes import size_rejection_reason
 from engine.core.clock import SystemClock
+from engine.core.codec import decode
+from engine.core.ledger_texts import FREE_TEXT, redact_operation
 from engine.core.process.logging_setup import logging_to
 from engine.core.redacted_fields import FieldRedactor
 from engine.core.redaction import redact_output
+from engine.core.signing import Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
+    MAX_TEXT,
+    AssessmentExplained,
+    AssessmentVerdict,
+    ChangeDeclared,
+    ChangeKind,
+    Citation,
+    CitationKind,
+    FactsRecorded,
+    FaultKind,
+    GenericAction,
+    Hypothesis,
+    HypothesisEvidence,
+    IncidentClosedManually,
+    IncidentDeclared,
+    IncidentDiagnosed,
+    MaintenanceStarted,
+    ManualResolution,
+    MuteStarted,
+    NoteAdded,
+    ObjectRef,
+    Operation,
+    PlanAssessed,
+    PlanProposed,
+    RecordedFact,
+    RemediationPlan,
+    RiskLevel,
+    SignalId,
+    SignalKind,
+    Signed,
+    StepFailureExplained,
+    Submission,
+)
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.llm.prompt import sanitize_text
@@ -35,8 +79,10 @@ from engine.notify.sender import DesiredNotification, Sender
 from engine.recording.file import RecordedInput, read_recording
 from engine.recording.redaction import redacted
 from engine.server.check_socket import read_report, serve_check_socket
+from engine.stream.commands import Operator
 from engine.stream.hub import Hub
 from engine.stream.queries import Diagnostics
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.templates import mask_variables
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import RouteKind
@@ -44,10 +90,12 @@ from engine.web import layout
 from engine.web.links import PageLinkSigner
 from main import main
 from tests.console.briefed_states import waiting
+from tests.unit.incidents.backtest.test_report import a_report
 
 ROOT = Path(__file__).parents[2]
 MIXED, LOWER = string.ascii_letters + string.digits, string.ascii_lowercase + string.digits
-HEX = "0123456789abcdef"
+HEX, BASE32 = "0123456789abcdef", string.ascii_uppercase + "234567"
+SIGNER = Ed25519Signer.from_seed(bytes(32))
 FORMS = (
     ("/5512345678:AA{}/", MIXED, 33),
     ("GET /hooks/{}", HEX, 32),
@@ -218,11 +266,122 @@ def test_postmortems(tmp_path):
         planter.search(render_postmortem(msgspec.structs.replace(found, **fields), form))
 
 
-@pytest.mark.parametrize("alphabet", [MIXED, MIXED + "+/", MIXED + "-_", LOWER, HEX])
-def test_log_templates_keep_at_most_one_in_a_hundred_unlabelled_keys(alphabet):
+def test_backtest_reports(planter):
+    alert = PastAlert(planter.text(), planter.text(), 7_100, 7_500)
+    report = a_report(
+        planter.text(),
+        [alert],
+        [ChangeEvent(6_900, "deploy", planter.text(), summary=planter.text())],
+    )
+    report = msgspec.structs.replace(planter.into(report), settings=planter.text())
+    for output in (as_json(report), render_html(report, UTC), render_markdown(report, UTC)):
+        planter.search(output.replace("\\", ""))
+
+
+EXACT_IN_LEDGER = {
+    # The targets and preconditions of fixes, and the releases that a rollback chooses from
+    *("EndSession", "FreeDiskSpace", "GenericAction", "InstanceId", "ObjectRef", "RedeployRelease"),
+    *("ReloadService", "RenewCertificate", "RollBack", "RunCommand", "SetParameter"),
+    *("ServiceChangeObserved", "ServiceDiscovered"),
+    # The definition of the fleet
+    *("AddedWorkload", "HostWorkload", "LearnedCall", "NodeCall", "RemovedWorkload"),
+    # Names and ids
+    *("ActedWhilePartitioned", "AttributeReported", "ChangeJudged", "ChangeObserved", "Figure"),
+    *("EquivocationProven", "EvidenceSaved", "Finding", "IncidentAcknowledged", "MemberEnrolled"),
+    *("MemberMoved", "MuteEnded", "MuteOutlived", "MuteSuggested"),
+    *("RevertChange", "SignalId", "SloProbeReported"),
+}
+
+
+def types_with_text(kind, seen):
+    if get_origin(kind) is not None:
+        for it in get_args(kind):
+            yield from types_with_text(it, seen)
+    elif isinstance(kind, type) and issubclass(kind, msgspec.Struct) and kind not in seen:
+        seen.add(kind)
+        for field in msgspec.structs.fields(kind):
+            yield from [kind] * (field.type is str or str in get_args(field.type))
+            yield from types_with_text(field.type, seen)
+
+
+def test_each_text_of_an_operation_is_redacted_or_must_stay_exact():
+    found = set(types_with_text(Operation, set())) - FREE_TEXT.keys()
+    assert {it.__name__ for it in found} == EXACT_IN_LEDGER
+
+
+def signed_operations(frame):
+    return decode(decode(frame, Signed).payload, Submission).operations
+
+
+def test_what_an_operator_signs(planter):
+    operator, text = Operator("anna", SIGNER, bytes(32), 1), planter.text
+    for make in (
+        lambda it: NoteAdded(it, "a", text()),
+        lambda it: IncidentDeclared(it, "shop", 1, text()),
+        lambda it: IncidentClosedManually(it, "a", 1, ManualResolution.DUPLICATE, text()),
+        lambda it: MaintenanceStarted(it, (), 1, text()),
+        lambda it: MuteStarted(it, "shop", 1, text()),
+        lambda it: ChangeDeclared(it, "shop", ChangeKind.CONFIG, text(), 1),
+    ):
+        planter.search(signed_operations(operator.order(make, 1).payload))
+
+
+async def test_what_an_agent_or_the_actuator_signs(planter):
+    text, frames = planter.text, asyncio.Queue()
+    cited = Citation(CitationKind.ORCHESTRATOR, "pull", text())
+    evidence = (HypothesisEvidence(SignalId("shop", SignalKind.LOGS), 1, text(), cited),)
+    suspects = (Hypothesis("shop", FaultKind.FAILED, 1, evidence),)
+    exact = f"/pool/{HEX * 2}"
+    fix = GenericAction("shop", "a", ObjectRef("mount", exact), b"", (RecordedFact("a", exact),))
+    operations = (
+        IncidentDiagnosed("a", 1, suspects, suspects),
+        PlanAssessed("a", b"", AssessmentVerdict.ACCEPT, 1, evidence),
+        AssessmentExplained("a", b"", text()),
+        FactsRecorded("cause", 1, "a", (RecordedFact("object", text()),)),
+        StepFailureExplained(b"", 1, "a" * (MAX_TEXT - 14) + " token: abc123"),
+        StepFailureExplained(b"", 1, text()),
+        PlanProposed("a", 1, RemediationPlan((fix,), (), suspects[0], (), RiskLevel.LOW, 1)),
+    )
+    bus = SimpleNamespace(subscribe=AsyncMock(), publish=lambda _, it: frames.put(it))
+    config = genesis.read(ROOT / "assets/incidents/kill-payments/genesis.json")
+    client = Submitter(bus, SIGNER, "actuator", config, Ed25519Verifier(), SystemClock())
+    async with asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(client.submit(operations))
+        signed = signed_operations(await frames.get())
+        task.cancel()
+    planter.search(signed)
+    assert not size_rejection_reason(signed)
+    assert signed[-1].plan.actions == (fix,)
+
+
+@pytest.mark.parametrize("length", [20, 32])
+@pytest.mark.parametrize(
+    "alphabet", [MIXED, MIXED + "+/", MIXED + "-_", MIXED[:52], LOWER, LOWER.upper(), BASE32, HEX]
+)
+def test_logs_keep_at_most_one_in_two_hundred_unlabelled_keys(alphabet, length):
     random = Random(1)
-    keys = ["".join(random.choices(alphabet, k=32)) for _ in range(500)]
-    assert sum(it[10:22] in mask_variables(f"the bank rejected {it} today") for it in keys) <= 5
+    keys = ["".join(random.choices(alphabet, k=length)) for _ in range(1_000)]
+    assert sum(it[5:15] in mask_variables(f"the bank rejected {it} today") for it in keys) <= 5
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("SQLIntegrityConstraintViolationException", "JdbcSQLSyntaxErrorException"),
+        *("OAuth2AuthorizationCodeGrant", "X509ExtendedKeyManager", "Log4j2XmlConfigFactory"),
+        *("PKIXCertPathValidator", "GrpcJwtAuthzMiddleware", "WC_Gateway_PayPal_IPN"),
+        *("NT_STATUS_LOGON_FAILURE", "ERRCONNECTIONREFUSED", "ngx_http_upstream_init_request"),
+        *("RechnungsPruefungFehlgeschlagen", "zamowienieNieZnalezione", "YonghuDingdanFuwuImpl"),
+    ],
+)
+def test_log_templates_keep_long_names(name):
+    assert mask_variables(f"{name} in checkout") == f"{name} in checkout"
+
+
+def test_the_ledger_gets_the_same_template_as_the_agents_have(planter):
+    for _ in range(100):
+        template = mask_variables(f"failed: {planter.text()}")
+        assert redact_operation(template) == template
 
 
 def test_identifiers_and_commands_survive():
