@@ -10,6 +10,7 @@ from engine.checks.host.cleanup import Listing
 from engine.checks.host.read.disks import DiskCollector
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.read.certificates import CertificateCollector
+from engine.checks.traffic.client_watch import ClientCount
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.consensus.cluster.catalogues import BLOCK_CLIENT
 from engine.core.clock import Clock
@@ -69,12 +70,18 @@ def host_handlers(
             return "no access log is read"
         return traffic.find_block(block.proxy, block.address)
 
+    def count_client(address: str) -> ClientCount:
+        traffic = checks.collector(TrafficCollector.name)
+        if not isinstance(traffic, TrafficCollector):
+            return ClientCount(0)
+        return traffic.count_client(address)
+
     blocks = ActionLog(directory / "blocks.jsonl", clock)
     access = CertificateAccess(certificates, read, bindings, directory, clock)
     return {
         FreeDiskSpace: FreeDiskSpaceHandler(listing_of, directory / "deleted-files.jsonl", clock),
         BLOCK_CLIENT: BlockClientHandler(
-            lambda: checks.report, confirm, lambda: host_firewall(clock), blocks
+            lambda: checks.report, confirm, lambda: host_firewall(clock), blocks, count_client
         ),
         ReloadService: ReloadServiceHandler(access),
         RenewCertificate: RenewCertificateHandler(access),

@@ -105,6 +105,12 @@ def _number_of(client: str) -> int:
     return hash(client) % _NUMBERS
 
 
+def is_from(request: Request, address: str) -> bool:
+    """Check whether the client at ``address`` sent ``request``, directly or through a proxy."""
+    senders = (request.client, request.forwarded_for.rpartition(",")[2].strip())
+    return _number_of(address) in (_number_of(it[:64]) for it in senders)
+
+
 def verified_count(clients: Iterable[int]) -> int:
     """Count the clients that can justify an action. All those that one peer claims count as one."""
     distinct = set(clients)

@@ -20,6 +20,7 @@ from engine.checks.model import (
     RouteReading,
 )
 from engine.checks.traffic.catalogue import CHECKS
+from engine.checks.traffic.client_watch import ClientCount, ClientWatch
 from engine.checks.traffic.clients import ClientResolver, is_own_probe
 from engine.checks.traffic.coverage import unlogged_sites, unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
@@ -173,6 +174,7 @@ class TrafficCollector(Collector):
         self._counted_bin = -1
         self._counted_elsewhere: Collection[str] = ()
         self._blocks: dict[tuple[str, str], tuple[int, ClientBlock | str]] = {}
+        self._watched = ClientWatch()
         self._visited = VisitedPages(ClientResolver(settings.trusted_proxies).address_of)
         self._ranked_ms = -RANK_PAGES_MS
         self.has_run = threading.Event()
@@ -276,6 +278,11 @@ class TrafficCollector(Collector):
                     if service in ("", log.service, behind.get(it.upstream))
                 ]
         return found, complete_since_ms
+
+    def count_client(self, address: str) -> ClientCount:
+        """Return the running totals of a client's logged requests. Any thread may call this method."""
+        with self._lock:
+            return self._watched.count(address)
 
     def follow_streams(self, streams: Sequence[AccessLogStream]) -> None:
         """Read these streams in place of the earlier ones. A log that remains keeps its baselines."""
@@ -514,6 +521,7 @@ class TrafficCollector(Collector):
         log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)
+        self._watched.add(now_ms, requests)
         self._note_pages(log, requests, now_ms)
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)

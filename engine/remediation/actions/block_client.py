@@ -1,12 +1,14 @@
 """The handler that blocks a flooding client on the web ports for a limited time."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.model import CheckReport, FindingSeverity
+from engine.checks.traffic.client_watch import ClientCount
 from engine.consensus.cluster.finding_refs import object_name
 from engine.consensus.cluster.generic_actions import block_action, block_seconds
+from engine.core.procfs.read import read_tcp_sockets
 from engine.core.types import GenericAction
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.firewall import Firewall
@@ -17,6 +19,8 @@ from engine.remediation.orchestrators.tools import ActionRefusedError
 
 MAX_BLOCKS_PER_HOUR = 10
 """No block lasts longer than an hour, so this also limits the blocks at any one time."""
+WATCH_S = 3.0
+"""How long a blocked client must be silent. The access logs are read every second."""
 _LIMIT_NAME = "block client"
 
 
@@ -24,6 +28,8 @@ class BlockClientHandler(ActionHandler[GenericAction]):
     """Blocks the client that this machine's own checks name. A plan has only the address's digest."""
 
     timeout_s = 60.0
+    settle_s = 45.0
+    """The requests that the web server has already accepted still appear in its log."""
 
     def __init__(
         self,
@@ -31,8 +37,14 @@ class BlockClientHandler(ActionHandler[GenericAction]):
         confirm: Callable[[ClientBlock], ClientBlock | str],
         firewall: Callable[[], Firewall],
         limit: ActionLog,
+        count_logged: Callable[[str], ClientCount] | None = None,
     ) -> None:
-        """Create the handler. ``confirm`` returns the block that the kernel's tables justify now."""
+        """Create the handler.
+
+        ``confirm`` returns the block that the kernel's tables justify now, and ``count_logged`` the
+        totals of an address in the access logs.
+        """
+        self._count_logged = count_logged
         self._report = report
         self._confirm = confirm
         self._firewall = firewall
@@ -68,11 +80,35 @@ class BlockClientHandler(ActionHandler[GenericAction]):
         return ""
 
     async def verify(self, action: GenericAction) -> str:
-        """Check that the firewall lists the block, or no longer does after an undo."""
-        is_blocked = bool(await self._blocked_address(action))
+        """Check that the client no longer reaches the web server, or that an undo has removed the block."""
+        address = await self._blocked_address(action)
         if action.is_undo:
-            return "the client is still blocked" if is_blocked else ""
-        return "" if is_blocked else "the firewall does not list the block"
+            return "the client is still blocked" if address else ""
+        if not (ports := (await self._firewall().blocked()).get(address)):
+            return "the firewall does not list the block"
+        connections, before = await asyncio.to_thread(self._activity, address, ports)
+        await asyncio.sleep(WATCH_S)
+        later_connections, after = await asyncio.to_thread(self._activity, address, ports)
+        if later_connections - connections:
+            return "the client still connects, so another firewall rule admits it"
+        if before is None or after is None:
+            return ""
+        if after.readings <= before.readings:
+            return "no access log was read, so the effect of the block is not checked"
+        if after.requests > before.requests:
+            return "the client's requests still arrive, for example through a CDN or over HTTP/3"
+        return ""
+
+    def _activity(
+        self, address: str, ports: Collection[int]
+    ) -> tuple[set[tuple[int, int]], ClientCount | None]:
+        """Return the ports of the client's connections, also of closed ones, and its logged requests."""
+        connections = {
+            (it.local.port, it.remote.port)
+            for it in read_tcp_sockets("self", strict=True)
+            if it.local.port in ports and it.remote.host == address
+        }
+        return connections, self._count_logged(address) if self._count_logged else None
 
     def _reported(self, action: GenericAction) -> ClientBlock:
         report = self._report()

@@ -2,21 +2,29 @@
 
 import asyncio
 import ctypes
+import json
 import os
 import shutil
 import socket
 import subprocess
 from collections.abc import Iterator
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.saturation import SATURATION
+from engine.checks.traffic.settings import TrafficConfig
+from engine.checks.traffic.streams import AccessLogStream
 from engine.consensus.cluster.generic_actions import block_action
 from engine.core.clock import SystemClock
+from engine.remediation.actions import block_client
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.block_client import MAX_BLOCKS_PER_HOUR, BlockClientHandler
 from engine.remediation.actions.firewall import Firewall, Iptables, Nftables
@@ -53,7 +61,7 @@ def connects(source: str, port: int) -> bool:
     return True
 
 
-def handler_for(firewall, limit: ActionLog, *, floods: bool = True, kernel=BLOCK):
+def handler_for(firewall, limit: ActionLog, *, floods: bool = True, kernel=BLOCK, log=None):
     finding = CheckFinding(
         check=SATURATION.id,
         severity=FindingSeverity.CRITICAL,
@@ -62,7 +70,7 @@ def handler_for(firewall, limit: ActionLog, *, floods: bool = True, kernel=BLOCK
         client_block=BLOCK,
     )
     report = CheckReport(at_ms=1, findings=(finding,) * floods)
-    return BlockClientHandler(lambda: report, lambda _: kernel, lambda: firewall, limit)
+    return BlockClientHandler(lambda: report, lambda _: kernel, lambda: firewall, limit, log)
 
 
 def test_a_block_spares_ssh_and_other_clients_and_can_be_undone(firewall, tmp_path):
@@ -80,6 +88,70 @@ def test_a_block_spares_ssh_and_other_clients_and_can_be_undone(firewall, tmp_pa
     assert not asyncio.run(later.apply(undo, context))
     assert not asyncio.run(later.verify(undo))
     assert connects(CLIENT, 443)
+
+
+def verify_during(monkeypatch, handler, traffic) -> str:
+    """Return the result of ``verify``, with a call of ``traffic`` as the time that it watches."""
+
+    async def watch(_seconds):
+        traffic()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            block_client, "asyncio", SimpleNamespace(sleep=watch, to_thread=asyncio.to_thread)
+        )
+        return asyncio.run(handler.verify(ACTION))
+
+
+def test_a_block_behind_a_rule_that_accepts_the_client_fails(firewall, monkeypatch):
+    def traffic():
+        connects(CLIENT, 443)
+        connects(CLIENT, 22)
+        connects(VISITOR, 443)
+
+    handler = handler_for(firewall, None)
+    assert connects(CLIENT, 443)
+    asyncio.run(firewall.block(BLOCK, 900))
+    assert verify_during(monkeypatch, handler, traffic) == ""
+
+    nft = "nft insert rule inet incident-commander input tcp dport 443 accept"
+    accept = nft if isinstance(firewall, Nftables) else "iptables -I INPUT -p tcp -j ACCEPT"
+    subprocess.run(accept.split(), check=True)
+
+    assert "still connects" in verify_during(monkeypatch, handler, traffic)
+
+
+@pytest.mark.parametrize(
+    ("logged", "failure"),
+    [
+        ({"remote_addr": VISITOR}, ""),
+        ({"remote_addr": CLIENT, "request_time": 30}, ""),
+        ({"remote_addr": CLIENT}, "still arrive"),
+        ({"remote_addr": "104.16.0.9", "http_x_forwarded_for": CLIENT}, "still arrive"),
+        (None, "not checked"),
+    ],
+)
+def test_a_block_succeeds_only_if_new_requests_leave_the_log(
+    firewall, monkeypatch, logged, failure
+):
+    stream, seconds = AccessLogStream("proxy", "logs"), count(1_800_000_000)
+    collector = TrafficCollector(TrafficConfig(), TrafficInputs([stream]))
+
+    def read(fields):
+        if fields is not None:
+            line = {"status": 200, "method": "GET", "uri": "/", "request_time": 0.1} | fields
+            stream.feed([json.dumps(line).encode()] * 20)
+            proxy = ServiceTarget(name="proxy")
+            collector.collect(CheckContext(now_ms=1_000 * next(seconds), services=(proxy,)))
+
+    read({"remote_addr": CLIENT, "http_x_forwarded_for": "-"})
+    asyncio.run(firewall.block(BLOCK, 900))
+    handler = handler_for(firewall, None, log=collector.count_client)
+
+    result = verify_during(monkeypatch, handler, lambda: read(logged))
+
+    assert failure in result
+    assert bool(result) is bool(failure)
 
 
 def test_the_kernel_ends_a_block(firewall):
