@@ -5,6 +5,8 @@ import pwd
 import stat
 from pathlib import Path
 
+from engine.host.processes import path_in_root
+
 
 class ProcessView:
     """The environment, the user and the mounts of a running process."""
@@ -15,10 +17,10 @@ class ProcessView:
         Raises:
             OSError: The process has ended, or belongs to another user.
         """
-        self._process = Path(f"/proc/{pid}")
-        entries = os.fsdecode((self._process / "environ").read_bytes()).split("\0")
+        self._pid, process = pid, Path(f"/proc/{pid}")
+        entries = os.fsdecode((process / "environ").read_bytes()).split("\0")
         self.environment = {name: value for name, _, value in (it.partition("=") for it in entries)}
-        rows = (it.partition(":") for it in (self._process / "status").read_text().splitlines())
+        rows = (it.partition(":") for it in (process / "status").read_text().splitlines())
         status = {name: value.split() for name, _, value in rows}
         self._uid = int(status["Uid"][1])
         self._groups = {int(it) for it in (status["Gid"][1], *status["Groups"])}
@@ -55,9 +57,7 @@ class ProcessView:
         return "" if file.st_size else f"{path} is empty"
 
     def _seen(self, path: Path) -> Path:
-        if path.is_absolute():
-            return self._process / "root" / path.relative_to("/")
-        return self._process / "cwd" / path
+        return Path(path_in_root(self._pid, str(path)))
 
     def _may_enter(self, directory: Path) -> bool:
         found = directory.stat()

@@ -32,16 +32,23 @@ def proc_text(pid: int | str, name: str) -> str:
 
 def regular_text(path: str) -> str | None:
     """Return the start of a regular file, or None. A device or a FIFO is not opened."""
+    blocks = list(_regular_blocks(path, 0, MAX_PROC_BYTES, 1))
+    return blocks[0].decode(errors="replace") if blocks else None
+
+
+def _regular_blocks(path: str, flags: int, block_bytes: int, max_blocks: int) -> Iterator[bytes]:
+    """Yield the first blocks of a readable regular file. An empty file has one empty block."""
     with suppress(OSError, ValueError):
-        descriptor = os.open(path, os.O_PATH)
+        # Hold the file while it is examined, so that the service cannot swap it for a device.
+        held = os.open(path, os.O_PATH | flags)
         try:
-            if stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
-                with Path(f"/proc/self/fd/{descriptor}").open("rb") as file:
+            if stat.S_ISREG((status := os.fstat(held)).st_mode):
+                with Path(f"/proc/self/fd/{held}").open("rb") as file:
                     # A file such as /proc/kmsg has the size 0, and is thus not consumed.
-                    return file.read(min(status.st_size, MAX_PROC_BYTES)).decode(errors="replace")
+                    for at in range(0, max(status.st_size, 1), block_bytes)[:max_blocks]:
+                        yield file.read(min(block_bytes, status.st_size - at))
         finally:
-            os.close(descriptor)
-    return None
+            os.close(held)
 
 
 def status_numbers(pid: int, field: str) -> list[int]:
@@ -131,12 +138,6 @@ def path_in_root(pid: int, path: str) -> str:
 
 def read_blocks(pid: int, path: str, block_bytes: int, max_blocks: int) -> Iterator[bytes]:
     """Yield the start of a regular file, which process ``pid`` knows as ``path``, if it is readable."""
-    with suppress(OSError, ValueError):
-        # Hold the file while it is examined, so that the service cannot swap it for a device.
-        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
-        try:
-            if stat.S_ISREG((status := os.fstat(held)).st_mode) and status.st_size:
-                with Path(f"/proc/self/fd/{held}").open("rb") as file:
-                    yield from filter(None, (file.read(block_bytes) for _ in range(max_blocks)))
-        finally:
-            os.close(held)
+    with suppress(ValueError):  # The path has a null byte.
+        seen = path_in_root(pid, path)
+        yield from filter(None, _regular_blocks(seen, os.O_NOFOLLOW, block_bytes, max_blocks))
