@@ -16,6 +16,7 @@ from engine.host.as_user import run_as
 from engine.host.effects import (
     ActiveTest,
     ConnectionTest,
+    Effect,
     LoginTest,
     ProgramTest,
     RequestTest,
@@ -111,7 +112,8 @@ class LocalHost:
         """Return a session for the requests that ``test`` declares.
 
         ``permits`` gets the URL and the Host header of each request. If it returns False, nothing is
-        sent, and the request raises a ``ClientError``.
+        sent, and the request raises a ``ClientError``. So does any method but GET and HEAD, if
+        ``test`` declares only a page view.
         """
         from engine.host.sessions import create_session
 
@@ -120,6 +122,7 @@ class LocalHost:
             (timeout_s, connect_timeout_s),
             headers,
             permits,
+            only_reads=test.effect is Effect.PAGE_VIEW,
             keeps_cookies=keeps_cookies,
             keeps_connections=keeps_connections,
         )

@@ -16,6 +16,7 @@ def create_session(
     headers: Mapping[str, str] | None,
     permits: Callable[[str, str], bool] | None,
     *,
+    only_reads: bool,
     keeps_cookies: bool,
     keeps_connections: bool,
 ) -> aiohttp.ClientSession:
@@ -24,7 +25,9 @@ def create_session(
     async def guard(
         request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
     ) -> aiohttp.ClientResponse:
-        if permits is not None and not permits(str(request.url), request.headers.get("Host", "")):
+        if (only_reads and request.method not in ("GET", "HEAD")) or (
+            permits is not None and not permits(str(request.url), request.headers.get("Host", ""))
+        ):
             raise RequestRefusedError("the request might have an effect, and was not sent")
         return await send(request)
 
@@ -34,5 +37,5 @@ def create_session(
         headers=headers,
         # Without "unsafe", a site that is requested by its address could set no cookie.
         cookie_jar=aiohttp.CookieJar(unsafe=True) if keeps_cookies else aiohttp.DummyCookieJar(),
-        middlewares=() if permits is None else (guard,),
+        middlewares=(guard,) if only_reads or permits is not None else (),
     )

@@ -7,7 +7,7 @@ import socket
 import aiohttp
 import pytest
 
-from engine.host.effects import LoginTest, ProgramTest, RequestTest
+from engine.host.effects import Effect, LoginTest, ProgramTest, RequestTest
 from engine.host.local import HOST, Endpoint
 from engine.telemetry.adapters.health_probe import accepts_connections
 
@@ -41,6 +41,14 @@ async def test_a_refused_request_or_login_opens_no_connection():
             HOST.connect_for_login(LoginTest.PEER, Endpoint(host="127.0.0.1", port=port), 5)
         with pytest.raises(BlockingIOError):
             server.accept()
+
+
+@pytest.mark.parametrize("test", [it for it in RequestTest if it.effect is Effect.PAGE_VIEW])
+async def test_a_page_view_cannot_be_a_post(test):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        async with HOST.http_session(test, 5) as session:
+            with pytest.raises(aiohttp.ClientError, match="was not sent"):
+                await session.post(f"http://127.0.0.1:{server.getsockname()[1]}/")
 
 
 async def test_the_health_check_of_a_remote_mysql_stops_completing_connections(monkeypatch):
