@@ -379,8 +379,8 @@ def test_log_templates_keep_long_names(name):
 
 
 def test_the_ledger_gets_the_same_template_as_the_agents_have(planter):
-    for _ in range(100):
-        template = mask_variables(f"failed: {planter.text()}")
+    for text in ("wiki.test/qk7vz2mxw9tr4hjn", *(planter.text() for _ in range(100))):
+        template = mask_variables(f"failed: {text}")
         assert redact_operation(template) == template
 
 
