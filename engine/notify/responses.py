@@ -5,6 +5,7 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.core.codec import encode
+from engine.core.ledger_texts import redact_operation
 from engine.core.signing import Domain, Signer
 from engine.core.types import (
     MAX_TEXT,
@@ -139,7 +140,7 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
             situation.epoch,
             NOTIFIER_AUTHOR,
             it.counter,
-            (operation_of(it),),
+            (redact_operation(operation_of(it)),),
         )
         payload = encode(submission)
         return encode(Signed(payload, signer.sign(Domain.SUBMISSION, payload)))

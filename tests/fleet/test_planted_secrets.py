@@ -150,8 +150,7 @@ async def test_no_output_of_an_incident_has_a_planted_secret(tmp_path: Path) -> 
         for name, text in outputs.items()
         if secret[4:16] in text
     ]
-    # The list of a service's newest lines keeps words in one case, which may be the ids of requests.
-    assert found == [("log in one case", "/service?name=orders")]
+    assert found == []
     # The search proves something only if the outputs show the places of the secrets.
     for name, text in (
         ("/service?name=orders", "the bank rejected"),

@@ -8,6 +8,8 @@ from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from engine.core.random_keys import replace_random_words
+from engine.core.secret_forms import MASK
 from engine.stream.queries import LogEntry, LogPage, LogQuery
 from engine.telemetry.log_fields import KEY_MATERIAL, source_of, with_fields
 from engine.telemetry.redaction import redact
@@ -38,7 +40,7 @@ class _Line:
             text = "<secret>" if KEY_MATERIAL.fullmatch(text) else text
             if self.source:
                 text = _CONTROL.sub("", _shortened(with_fields(text, self.source)))
-            text = _LINE_BREAK.sub(" ", redact(text))
+            text = _LINE_BREAK.sub(" ", replace_random_words(redact(text), MASK))
             text = text.encode(errors="replace").decode()
             self.entry, self.text, self.source = LogEntry(self.at_ms, self.level, text), "", ""
         return self.entry

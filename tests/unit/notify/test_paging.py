@@ -177,6 +177,16 @@ async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Pat
         assert (remarked.text, remarked.way) == ("a new disk is coming", "slack")
 
 
+async def test_a_note_from_a_chat_is_redacted_before_it_is_signed(tmp_path):
+    async with notifier_harness(tmp_path, LIST) as it:
+        speaker = SIGNER.public_key.hex()
+        await it.play(5, trouble(), speaker=speaker)
+        answer(it, "try postgres://shop:hunter2x@db")
+        await it.play(1, trouble(), speaker=speaker)
+
+        assert operations(it)[-1].text == "try postgres://shop:<secret>@db"
+
+
 async def test_pages_are_recorded_in_the_log_if_its_format_allows_it(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, LIST) as it:
         given = {"speaker": SIGNER.public_key.hex()}
