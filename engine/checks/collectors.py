@@ -11,7 +11,6 @@ from engine.checks.network.collectors import NetworkCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import (
-    STATE_DIRECTORY,
     SyntheticInputs,
     synthetic_collectors,
 )
@@ -31,12 +30,14 @@ def machine_collectors(
     connections: Sequence[Connection] = (),
     cluster: Callable[[], MapExtension | None] | None = None,
     tracked_files: Sequence[str] = (),
+    learned_dir: Path | None = None,
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
     ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
     ``connections`` are the calls that the settings list. ``cluster`` adds Kubernetes to the map.
-    ``tracked_files`` are the patterns in ``[changes.files]``.
+    ``tracked_files`` are the patterns in ``[changes.files]``. A single run compares pages with
+    those that an instance has stored in ``learned_dir``.
     """
     if config.host:
         yield from host_collectors(config.expendable)
@@ -51,19 +52,13 @@ def machine_collectors(
         yield (
             mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster, flows)
         )
-        # A single run compares pages with what the instance that owns the accounts has learned.
-        learned = (
-            credentials_dir.with_name(STATE_DIRECTORY)
-            if credentials_dir and not state_dir
-            else None
-        )
         yield SiteCollector(
             config.site,
             state_dir,
             access_logs,
             mapper.sample,
             visits=access_logs,
-            learned_dir=learned,
+            learned_dir=learned_dir,
         )
         yield NetworkCollector(lambda: mapper.memory, state_dir)
     yield access_logs

@@ -39,8 +39,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="apply the [checks] section of this settings file, and use the monitoring accounts of "
-        "its instance (default: use no settings)",
+        help="apply the [checks] section of this settings file, and use the monitoring accounts and "
+        "learned pages of its instance (default: use no settings)",
     )
     parser.add_argument(
         "--supervisord",
@@ -58,6 +58,17 @@ def find_credentials_dir(config: Path | None) -> Path | None:
     With a settings file, only that file's instance counts. Without one, the running instances are
     tried first, and then the instance of the default settings file.
     """
+    return _instance_directory(config, "credentials")
+
+
+def find_learned_dir(config: Path | None) -> Path | None:
+    """Return the directory in which an instance stores each site's usual page, or None."""
+    from engine.checks.synthetic.collectors import STATE_DIRECTORY
+
+    return _instance_directory(config, STATE_DIRECTORY)
+
+
+def _instance_directory(config: Path | None, name: str) -> Path | None:
     from engine.cli.instance_config import data_dir_for
     from engine.core.paths import DataPaths
     from engine.stream.local_instances import live_instances
@@ -66,7 +77,7 @@ def find_credentials_dir(config: Path | None) -> Path | None:
     if config is not None:
         running = [it for it in running if _names(it.settings_place, config)]
     default = DataPaths(data_dir_for(config or Path("incident-commander.toml")))
-    directories = (it.actuator / "credentials" for it in (*running, default))
+    directories = (it.actuator / name for it in (*running, default))
     return next((it for it in directories if os.access(it, os.R_OK | os.X_OK)), None)
 
 
@@ -104,11 +115,11 @@ def run(args: argparse.Namespace) -> int:
     if sys.stderr.isatty():
         print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
     supervisord = [str(it.absolute()) for it in args.supervisord]
-    accounts = find_credentials_dir(args.config)
+    accounts, learned = find_credentials_dir(args.config), find_learned_dir(args.config)
     config, target = replace(config, ignore=ignore), getattr(args, "target", "")
     try:
         found = asyncio.run(
-            inspect_machine(config, supervisord, accounts, target, find_fleet_walker())
+            inspect_machine(config, supervisord, accounts, target, find_fleet_walker(), learned)
         )
     except Malformed as error:
         raise CommandError(printable(str(error)), exit_code=COULD_NOT_RUN) from None

@@ -1,7 +1,7 @@
 """Runs all direct checks once on this machine, with discovered services and without settings."""
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from engine.changes.machine.recent import RecentHostChanges
 from engine.changes.read.machine.recent import recent_host_changes
-from engine.checks.collector import ServiceTarget
+from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.host.read import proc
 from engine.checks.host.services import SERVICE_DOWN
@@ -24,7 +24,8 @@ from engine.checks.model import (
 )
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
-from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
+from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
 from engine.checks.traffic.collectors import HOW_TO_ENABLE
@@ -53,6 +54,7 @@ from engine.walk.read.managers import failed_managers
 
 WALKS_TIMEOUT_S = 60.0
 """The limit for all walks, because a test of a path on a dead network mount never returns."""
+MAX_NAMED_SITES = 3
 SERVER_PROGRAMS = frozenset(
     {
         "postgres",
@@ -102,12 +104,14 @@ async def inspect_machine(
     credentials_dir: Path | None = None,
     target: str = "",
     fleet: OtherMachines | None = None,
+    learned_dir: Path | None = None,
 ) -> Inspection:
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
     ``target`` names the site or service to walk, by default all that are down.
     With ``fleet``, walks continue on other nodes, and ``target`` may be one of their services.
+    ``learned_dir`` holds the usual pages that an instance has learned. It is only read.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -126,7 +130,12 @@ async def inspect_machine(
     stores = {spellings.get(name, name): it for name, it in config.datastore.items()}
     config = replace(config, datastore=stores)
     scheduler = CheckScheduler(
-        partial(machine_collectors, config=config, credentials_dir=credentials_dir),
+        partial(
+            machine_collectors,
+            config=config,
+            credentials_dir=credentials_dir,
+            learned_dir=learned_dir,
+        ),
         lambda: services,
         SystemClock(),
         redact_example,
@@ -167,6 +176,7 @@ async def inspect_machine(
         *_discovery_statuses(results, report.at_ms),
         *_left_out(config, report),
         *_unrequested(report),
+        *uncompared_pages(scheduler.collectors, sites, report.at_ms),
         *unfinished,
     )
     report = replace(report, findings=tuple(findings), collectors=collectors, sites=sites)
@@ -269,6 +279,22 @@ def _unrequested(report: CheckReport) -> Iterator[CollectorStatus]:
             checks=(SERVICE_DOWN.id,),
             ran_ms=report.at_ms,
             empty_reason="not behind a proxy, so no site's probe sends a request",
+        )
+
+
+def uncompared_pages(
+    collectors: Iterable[Collector], sites: Sequence[SiteHealth], now_ms: int
+) -> Iterator[CollectorStatus]:
+    """Yield a status for the sites that count as up without a comparison with their usual page."""
+    first = {name for it in collectors if isinstance(it, SiteCollector) for name in it.uncompared}
+    if names := [it.name for it in sites if it.state is Availability.UP and it.name in first]:
+        more = f" and {len(names) - MAX_NAMED_SITES} more" if names[MAX_NAMED_SITES:] else ""
+        yield CollectorStatus(
+            name=f"page content of {', '.join(names[:MAX_NAMED_SITES])}{more}",
+            checks=(SITE_CHANGED.id,),
+            ran_ms=now_ms,
+            empty_reason="an error page with status 200 can pass as up until `connect` has "
+            "learned the usual page",
         )
 
 

@@ -57,6 +57,7 @@ from engine.checks.traffic.visited_pages import VisitedPage
 from engine.host.processes import network_of
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
+from engine.topology.proxy.model import RouteKind
 
 MAX_RUNNING = 32
 START_MS = 30_000
@@ -134,6 +135,8 @@ class SiteCollector(Collector):
         self._visited: dict[str, dict[str, int]] = {}
         self.probed: Mapping[str, ProbedSite] = {}
         """By site. Any thread may read this, because it is replaced and never changed."""
+        self.uncompared: set[str] = set()
+        """In a single run, the sites with an application's page whose usual content is unknown."""
         self._settings, self._traffic, self._sample = settings, traffic, sample
         self._probe_timeout_s = probe_timeout_s
         self._file = StoredValue(state_dir, "probes.json", ProbeMemory)
@@ -361,6 +364,9 @@ class SiteCollector(Collector):
                 common = self._common.get(target.site.name, ())
                 result = weighed((target, history), result, front, common)
                 target = target.after(result.hops)
+                is_static = target.route is not None and target.route.kind is RouteKind.FILES
+                if context.once and result.shape and history.usual is None and not is_static:
+                    self.uncompared.add(target.site.name)
             is_connection = isinstance(target, PageTarget) and target.is_connection
             if is_connection and result.why_unchecked and not any(map(pids.get, target.callees)):
                 history.probed_ms = context.now_ms
