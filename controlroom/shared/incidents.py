@@ -78,6 +78,8 @@ class DisplayedIncident(NamedTuple):
     trend: TrendRow | None
     row: IncidentRow | None
     """The incident's row, to which commands apply. None for an incident that only a query returns."""
+    served_ms: int | None = None
+    """When users were served again, if that is known to precede the closure."""
 
     @property
     def started_ms(self) -> int:
@@ -90,14 +92,18 @@ class DisplayedIncident(NamedTuple):
         brief = brief_of(row)
         timeline = state.timeline if row is state.incident else ()
         trend = state.trends.get(brief.impact_service)
-        return cls(row.key, row.opened_ms, row.closed_ms, brief, timeline, trend, row)
+        return cls(
+            row.key, row.opened_ms, row.closed_ms, brief, timeline, trend, row, row.served_ms
+        )
 
     @classmethod
     def of_details(cls, details: IncidentDetails) -> "DisplayedIncident":
         """Collect the data from the answer to an ``IncidentQuery``."""
         it = details.incident
         return cls(
-            it.key, it.opened_ms, it.closed_ms, details.brief, details.timeline, details.trend, None
+            *(it.key, it.opened_ms, it.closed_ms, details.brief, details.timeline, details.trend),
+            row=None,
+            served_ms=it.served_ms,
         )
 
 

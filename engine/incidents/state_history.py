@@ -61,7 +61,7 @@ CREATE TABLE IF NOT EXISTS beside (
 MAX_INCIDENT_DETAILS = 5_000
 """Maximum number of stored incident details, such as alert names and causes read from log lines."""
 _ALERT, _LINE, _COMMITS, _FELT, _CHANGES = "alert", "line", "commits", "felt", "changes"
-_BEGAN = "began"
+_BEGAN, _SERVED = "began", "served"
 MAX_PROCESS_CHANGES = 10_000
 """Maximum number of stored process and release changes: months of them, in half a megabyte."""
 _encoder = msgspec.msgpack.Encoder()
@@ -161,7 +161,7 @@ class StateHistory:
     def keep_beside(self, by_incident: Mapping[str, OffLedgerDetails]) -> None:
         """Save to the history database the incident details that are not recorded in the ledger.
 
-        These are alert names, causes read from service logs, changes, commits, user impact and start times.
+        These are alert names, causes read from service logs, changes, commits, user impact and times.
         """
         rows = [
             (key, what, *pair)
@@ -173,6 +173,7 @@ class StateHistory:
                 (_FELT, [] if it.felt is None else [(_in_json(it.felt), it.felt.subject)]),
                 (_CHANGES, [] if it.what_changed is None else [(_in_json(it.what_changed), "")]),
                 (_BEGAN, [(str(it.began_ms), "")] if it.began_ms else []),
+                (_SERVED, [(str(it.served_ms), "")] if it.served_ms else []),
             )
             for pair in pairs
         ]
@@ -304,6 +305,8 @@ def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
                     it = replace(it, felt=msgspec.json.decode(text, type=UserImpact))
                 elif what == _BEGAN:
                     it = replace(it, began_ms=msgspec.json.decode(text, type=int))
+                elif what == _SERVED:
+                    it = replace(it, served_ms=msgspec.json.decode(text, type=int))
                 elif what == _CHANGES:
                     it = replace(it, what_changed=msgspec.json.decode(text, type=WhatChanged))
                 else:

@@ -312,6 +312,8 @@ class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
     """End time in Unix milliseconds, or 0 if the engine no longer knows it."""
     is_unverified: bool = False
     """Whether the incident was closed without evidence of a recovery."""
+    served_ms: int = 0
+    """When users were served again, if that is known to precede ``ended_ms``."""
 
 
 class CurrentUserImpact(msgspec.Struct, frozen=True, array_like=True):

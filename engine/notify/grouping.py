@@ -114,6 +114,8 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """Whether the last incident was closed without evidence of a recovery."""
     crashes: str = ""
     """How often the failing service has crashed. A warning about it is held back during incidents."""
+    served_ms: int = 0
+    """When the users of the last incident were served again. It may precede ``ended_ms``."""
 
     @property
     def service(self) -> str:
@@ -329,7 +331,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
     def _end(self, present: Collection[str], situation: EngineStatusReport, now_ms: int) -> None:
         told = {it.key: it for it in situation.ended}
         for case in self.cases:
-            ended_ms = now_ms
+            ended_ms, served_ms = now_ms, 0
             gone = [key for key in case.open if key not in present]
             for key in gone:
                 fault = fault_of(case.open[key])
@@ -343,8 +345,9 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
                 if end is not None:
                     case.how, case.was, case.left = end.how, end.title, end.do
                     ended_ms = min(now_ms, end.ended_ms or now_ms)
+                served_ms = max(served_ms, (end.served_ms if end is not None else 0) or now_ms)
             if gone and not case.open:
-                case.ended_ms = ended_ms
+                case.ended_ms, case.served_ms = ended_ms, min(ended_ms, served_ms)
 
     # --- notification text ------------------------------------------------------------------------
 
@@ -364,6 +367,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         else:
             title, facts = cases[0].title, _facts(cases[0], stage, now_ms)
         ended_ms = max(case.ended_ms for case in cases) if stage is NotificationStage.OVER else 0
+        served_ms = max(case.served_ms or case.ended_ms for case in cases)
         worst = cases[stages.index(stage)]
         keys = tuple(key for case in cases for key in case.open)
         urgent = [case for case, its in zip(cases, stages, strict=True) if its.is_urgent]
@@ -380,6 +384,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             keys=keys,
             since_ms=min(case.since_ms for case in about),
             ended_ms=ended_ms,
+            served_ms=served_ms if served_ms < ended_ms else 0,
             settled=bool(ended_ms) and now_ms - ended_ms >= RESOLVE_DELAY_MS,
             acknowledged=self._who(cases, now_ms),
             do=worst.last.do

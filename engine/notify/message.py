@@ -95,6 +95,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """The cause of the most urgent incident."""
     is_notice: bool = False
     """Whether the message is sent once, with nothing to resolve."""
+    served_ms: int = 0
+    """When users were served again, if that is known to precede ``ended_ms``."""
 
     @property
     def is_over(self) -> bool:
@@ -246,10 +248,9 @@ def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[Notifica
         if message.since_ms
         else []
     )
-    lasted = format_time_span(message.ended_ms - message.since_ms)
-    ended = (
-        f"{format_time_of_day(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
-    )
+    ended_ms = message.served_ms if message.served_ms > message.since_ms else message.ended_ms
+    lasted = format_time_span(ended_ms - message.since_ms)
+    ended = f"{format_time_of_day(ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
     # Put the link first, because a long message is truncated at the end.
     page = [NotificationField("Incident page", message.url)] if message.url else []
     asked = format_time_of_day(message.waits_until_ms, zone) if message.waits_until_ms else ""

@@ -48,6 +48,11 @@ class TimedIncident(Protocol):
         """The time at which the incident was closed, or 0 while it is open."""
         ...
 
+    @property
+    def served_ms(self) -> int | None:
+        """When users were served again, if that is known to precede the closure."""
+        ...
+
 
 def state_label(status: str) -> str:
     """Return a stored status in plain words, such as ``Waiting for approval``."""
@@ -78,9 +83,9 @@ def format_time_span(ms: int) -> str:
 
 
 def duration_label(incident: TimedIncident, now_ms: int = 0) -> str:
-    """Return how long an incident lasted or, at ``now_ms``, has been open."""
+    """Return how long an incident lasted for users or, at ``now_ms``, has been open."""
     if incident.closed_ms:
-        return format_time_span(incident.closed_ms - incident.started_ms)
+        return format_time_span((incident.served_ms or incident.closed_ms) - incident.started_ms)
     age_ms = max(0, now_ms - incident.started_ms)
     # Rounded down, so that a screen is not redrawn for every state.
     if age_ms < EXACT_MS:

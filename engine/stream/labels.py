@@ -23,13 +23,13 @@ _STATUS_LABELS = {
     "only observed": "observe only",
     "recovered": "resolved",
     UNVERIFIED_STATUS: "closed, not verified",
-    "subsided": "self-resolved",
+    "subsided": "resolved, no auto-fix",
     "unfounded": "false alarm",
     "ended by people": "closed manually",
     "ended by itself or by people": "resolved externally",
 }
 _CLOSING_LABELS = {
-    "subsided": "without a fix",
+    "subsided": "without an automatic fix",
     "ended by people": "by an operator",
     UNVERIFIED_STATUS: UNVERIFIED_STATUS,
 }

@@ -72,6 +72,8 @@ class PastIncident(StreamRow, frozen=True):
     """The name that ``service`` shares with its instances on other nodes, if it has any."""
     node: str = ""
     """The node of ``service``. Empty for the engine's own machine."""
+    served_ms: int = 0
+    """When users were served again, if that is known to precede ``closed_ms``. Otherwise 0."""
 
     @property
     def label(self) -> str:
@@ -95,6 +97,11 @@ class PastIncident(StreamRow, frozen=True):
     def started_ms(self) -> int:
         """The time from which the incident's duration is counted."""
         return self.opened_ms
+
+    @property
+    def ended_ms(self) -> int:
+        """The time until which the incident's duration is counted, or 0 while it is open."""
+        return self.served_ms or self.closed_ms
 
     @property
     def is_vague(self) -> bool:

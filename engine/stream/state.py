@@ -224,6 +224,8 @@ class IncidentRow(StreamRow, frozen=True):
     """The services that cause the incident or, before a diagnosis, show it. Null if not reported."""
     notice: str | None = None
     """The start of the entry of ``ScreenState.notices`` about this incident. Null if there is none."""
+    served_ms: int | None = None
+    """When users were served again, if that is known to precede ``closed_ms``. Otherwise null."""
 
     @property
     def started_ms(self) -> int:

@@ -40,7 +40,13 @@ from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.summary.actions import actions_taken, changes_before
 from engine.summary.exits import with_recorded_exit
-from engine.summary.findings import as_past, failing_sites, findings_of, is_failover
+from engine.summary.findings import (
+    as_past,
+    failing_sites,
+    findings_of,
+    is_failover,
+    sites_with_error_page,
+)
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import (
     CommitRange,
@@ -53,8 +59,10 @@ from engine.summary.model import (
     UserImpact,
 )
 from engine.summary.names import label, labelled_anomaly
+from engine.summary.outage_times import clipped, total_ms
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
+from engine.summary.traffic_impact import Periods
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.site_outages import is_independent_backend
 from engine.telemetry.known_causes import CAUSES
@@ -97,6 +105,8 @@ class SummaryContext(msgspec.Struct, frozen=True):
     findings: Sequence[ShownFinding] = ()
     """The incident's findings with their texts. Empty if the summary may go to an LLM."""
     what_changed: WhatChanged | None = None
+    served_ms: int = 0
+    site_outages: Periods = ()
 
 
 EMPTY_CONTEXT = SummaryContext()
@@ -159,6 +169,14 @@ def build_summary(
     current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
     if failing_sites(current):
         felt = UserImpact()
+    if sites_with_error_page(findings) and (felt.is_counted or felt.permille):
+        felt = replace(felt, is_lower_bound=True)
+    is_unverified = (
+        is_over
+        and council is not None
+        and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED)
+    )
+    outages = clipped(seen.site_outages, seen.since_ms, seen.ended_ms) if seen.ended_ms else ()
     return IncidentSummary(
         incident=incident.key,
         status=incident.status,
@@ -195,9 +213,9 @@ def build_summary(
         declared_title=declaration.title if declaration is not None else "",
         closes_itself=council is not None and council.closes_itself(incident.key),
         is_removed=is_over and council is not None and was_closed_by_removal(council, incident),
-        is_unverified=is_over
-        and council is not None
-        and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED),
+        is_unverified=is_unverified,
+        served_ms=0 if is_unverified or seen.served_ms <= seen.since_ms else seen.served_ms,
+        sites_down_ms=total_ms(outages, seen.ended_ms),
         action_result=manual_action_result(incident, council) if council is not None else "",
     )
 

@@ -7,6 +7,7 @@ is for people only.
 
 import re
 from collections.abc import Iterator, Sequence
+from http import HTTPStatus
 
 from msgspec.structs import replace
 
@@ -121,6 +122,13 @@ def as_past(finding: ShownFinding) -> ShownFinding:
 def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:
     """Return the names of the sites that the findings show to be down."""
     return sorted({it.object.name for it in findings if it.check == SITE_DOWN.id})
+
+
+def sites_with_error_page(findings: Sequence[ShownFinding]) -> list[str]:
+    """Return the sites that are down with a status that an access log counts as a success."""
+    return failing_sites(
+        [it for it in findings if HTTPStatus.OK <= it.value < HTTPStatus.BAD_REQUEST]
+    )
 
 
 def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> list[str]:

@@ -10,12 +10,12 @@ from engine.checks import wording
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
-from engine.core.types import ChangeInitiator, ChangeKind, CitationKind, FaultKind
+from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.stream.incident_status import format_time_span as format_time_span
 from engine.summary.actions import actor_name
 from engine.summary.builder import is_about_database
-from engine.summary.change_text import KIND_NAMES
-from engine.summary.findings import failing_routes, failing_sites, is_symptom
+from engine.summary.change_text import KIND_NAMES, as_one_change, change_statement, shared_edits
+from engine.summary.findings import failing_routes, failing_sites, is_symptom, sites_with_error_page
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
     ExitKind,
@@ -36,11 +36,13 @@ from engine.summary.phrases import (
     join_with_and,
     resolution_name,
 )
+from engine.summary.what_changed import LAST_CHANGES_MS
 from engine.telemetry.check_results import TRAFFIC_PREFIX
 from engine.telemetry.known_causes import CAUSES
 
 MAX_QUOTED_NOTES = 2
 MAX_SITES_NAMED = 3
+MAX_LAST_CHANGES, LATE_CHANGE_MS = 2, 15_000
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
 COMPARISON_LABEL = "Comparison"
@@ -306,8 +308,7 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
         text = text[0].lower() + text[1:]
     if len(names) == 1 and text.startswith(names[0]):
         return text
-    more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
-    return f"{join_with_and([*names[:MAX_SITES_NAMED], *more])}: {text}"
+    return f"{name_sites(names)}: {text}"
 
 
 def sites_in_headline(text: str) -> list[str]:
@@ -391,6 +392,39 @@ def describe_no_impact(felt: UserImpact) -> str:
 
 def describe_losses(account: IncidentSummary) -> str:
     """Describe the failed user requests or the downtime, or return "" if neither was measured."""
+    losses = _measured_losses(account)
+    if losses and not sites_with_error_page(account.findings):
+        return losses
+    return "; ".join(filter(None, (losses, describe_site_outage(account))))
+
+
+def down_site_names(account: IncidentSummary) -> list[str]:
+    """Return the incident's sites that are or were down."""
+    return failing_sites(account.findings) or list(account.down_sites)
+
+
+def name_sites(names: Sequence[str]) -> str:
+    """Join the names of sites, of which only the first few are listed."""
+    more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
+    return join_with_and([*names[:MAX_SITES_NAMED], *more])
+
+
+def describe_site_outage(account: IncidentSummary) -> str:
+    """Describe the outage of sites whose failed visits were not counted; "" if there is none."""
+    hidden, down = sites_with_error_page(account.findings), down_site_names(account)
+    names = hidden if hidden and account.felt.subject else down
+    if not names:
+        return ""
+    verb = in_tense("[are|were]" if names[1:] else "[is|was]", over=account.is_over)
+    has_time = account.sites_down_ms and len(down) == 1
+    lasted = f" for {format_time_span(account.sites_down_ms)}" if has_time else ""
+    uncounted = "; the failed visits " + in_tense("[are|were] not counted", over=account.is_over)
+    if hidden == names:
+        uncounted = ", with an error page that access logs count as a success"
+    return f"{name_sites(names)} {verb} down{lasted}{uncounted}"
+
+
+def _measured_losses(account: IncidentSummary) -> str:
     felt = account.felt
     if felt.is_kept:
         return describe_no_impact(felt)
@@ -495,16 +529,32 @@ def _describe_handling(account: IncidentSummary, noticed: str) -> str:
         found.append(_describe_open_status(account, was_tried=bool(own)))
     else:
         if not helped:
-            found.append(
-                _describe_ending(
-                    account, is_somebodys=bool(others or said or people), was_tried=bool(own)
-                )
-            )
+            repairs = _describe_last_changes(account)
+            is_somebodys = bool(others or said or people or repairs)
+            found += repairs
+            found.append(_describe_ending(account, is_somebodys=is_somebodys, was_tried=bool(own)))
         # Report the count only after the incident, because a rising count would keep changing the
         # notifications.
         if account.felt.failed and not account.felt.is_kept:
             found.append(f"{capitalize_first(describe_losses(account))}.")
     return " ".join((*found, *_describe_coincident(account)))
+
+
+def _describe_last_changes(account: IncidentSummary) -> list[str]:
+    """Return a sentence about the logged changes that somebody made just before the recovery, if any."""
+    if account.what_changed is None or account.is_unverified or account.is_removed:
+        return []
+    served_ms = account.served_ms or account.ended_ms
+    changes = [
+        it
+        for it in account.what_changed.others
+        if not it.is_undo and it.verdict != ChangeVerdict.UNHEALTHY and it.at_ms > account.since_ms
+        # A change is dated when it is observed, and the last failed request may precede it.
+        if served_ms - LAST_CHANGES_MS <= it.live_ms and it.at_ms <= served_ms + LATE_CHANGE_MS
+    ]
+    edits = map(as_one_change, shared_edits(changes)[:MAX_LAST_CHANGES])
+    texts = [f"{change_statement(it)} (change {it.short_id})" for it in edits]
+    return [f"Changed just before the recovery: {'; '.join(texts)}."] if texts else []
 
 
 def _describe_coincident(account: IncidentSummary) -> list[str]:
@@ -547,8 +597,9 @@ def format_approximate(count: int) -> str:
 
 
 def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried: bool) -> str:
-    lasted_ms = account.ended_ms - account.since_ms if account.since_ms else 0
-    took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
+    is_only_closed = account.ended_as or account.is_removed
+    lasted_ms = (replace(account, served_ms=0) if is_only_closed else account).lasted_ms
+    took = f" after {format_time_span(lasted_ms)}" if lasted_ms else ""
     if account.ended_as:
         return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
     if account.is_removed:

@@ -16,7 +16,7 @@ from engine.stream.changes import ChangeHistory  # noqa: TC001
 from engine.stream.findings import FindingsByIncident  # noqa: TC001
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 from engine.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
-from engine.summary.traffic_impact import MeasuredTraffic  # noqa: TC001
+from engine.summary.traffic_impact import MeasuredTraffic, Periods
 
 MAX_GAP_MS = 5_000
 """Maximum gap between two state snapshots. Requests during a longer gap are not counted."""
@@ -95,16 +95,19 @@ class _DowntimeCounter:
     def __init__(self) -> None:
         self.since_ms = 0
         """Start time of the first outage."""
+        self.until_ms = 0
+        """End time of the last outage, or 0 while it continues."""
         self._bad_ms = self._before_ms = 0
 
     def add(self, pages: Iterable[LinkRow]) -> None:
         asked = [it for it in pages if it.health not in (None, Health.UNKNOWN)]
         bad = [it.since_ms for it in asked if it.health is Health.BROKEN]
         if bad:
-            self._bad_ms = min(bad)
+            self._bad_ms, self.until_ms = min(bad), 0
             self.since_ms = self.since_ms or self._bad_ms
         elif asked and self._bad_ms:
-            self._before_ms = self.lasted_ms(max(it.since_ms for it in asked))
+            self.until_ms = max(it.since_ms for it in asked)
+            self._before_ms = self.lasted_ms(self.until_ms)
             self._bad_ms = 0
 
     def lasted_ms(self, at_ms: int) -> int:
@@ -127,6 +130,15 @@ class ImpactMeter:
         self._unserved = _DowntimeCounter()
         self._slo_failed_ms = 0
         """When the SLO probe began to fail."""
+        self._slo_served_ms = 0
+        """Since when the SLO probe has succeeded, or 0 while it fails."""
+
+    @property
+    def probed(self) -> Periods:
+        """The period from the first failed probe to the last recovery, if a probe has failed."""
+        if self._unserved.since_ms:
+            return ((self._unserved.since_ms, self._unserved.until_ms),)
+        return ((self._slo_failed_ms, self._slo_served_ms),) if self._slo_failed_ms else ()
 
     def see(self, state: ScreenState) -> None:
         """Update this incident's running totals of requests and failures from a new state snapshot."""
@@ -139,6 +151,9 @@ class ImpactMeter:
         if state.slo is not None and not state.slo.green:
             failed_ms = state.at_ms - state.slo.held_ms
             self._slo_failed_ms = min(self._slo_failed_ms or failed_ms, failed_ms)
+            self._slo_served_ms = 0
+        elif state.slo is not None:
+            self._slo_served_ms = self._slo_served_ms or state.at_ms - state.slo.held_ms
         if not 0 < passed_ms <= MAX_GAP_MS:
             return
         outside = [it for it in state.links.values() if it.caller not in state.services]
@@ -217,6 +232,9 @@ class ImpactTracker:
         """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
         self.began: dict[str, int] = {}
         """When each incident began, or 0 if no failure preceded its detection."""
+        self.served: dict[str, int] = {}
+        """When the users of each closed incident were served again, or 0 if that is unknown."""
+        self._probed: dict[str, tuple[Periods, bool]] = {}
         self.commits: tuple[CommitRange, ...] = ()
         """The commits between the releases that the summaries in ``told`` mention."""
         self.change_history: ChangeHistory | None = None
@@ -264,7 +282,7 @@ class ImpactTracker:
             del self._by_incident[key]
             self.told.pop(key, None)
             self.traffic.pop(key, None)
-        for by_incident in (self.over, self.began):
+        for by_incident in (self.over, self.began, self.served, self._probed):
             for key in list(by_incident)[:-MAX_TRACKED_INCIDENTS]:
                 del by_incident[key]
 
@@ -303,7 +321,12 @@ class ImpactTracker:
             felt = self._marked(feeling.felt(subject))
             is_its_own = felt.permille >= MIN_IMPACT_PERMILLE and not is_shared
             self.over[incident] = felt if is_its_own else UserImpact()
+            self._probed[incident] = (feeling.probed, is_shared)
         return self.over.get(incident, UserImpact())
+
+    def failed_probes(self, incident: str) -> tuple[Periods, bool]:
+        """Return when probes failed in a closed incident, and whether another one may be the cause."""
+        return self._probed.get(incident, ((), False))
 
     @property
     def beside(self) -> dict[str, OffLedgerDetails]:
@@ -316,6 +339,7 @@ class ImpactTracker:
                 self.over.get(key),
                 it.what_changed,
                 self.began.get(key, 0),
+                self.served.get(key, 0),
             )
             for key, it in self.told.items()
         }

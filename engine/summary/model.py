@@ -130,6 +130,8 @@ class OffLedgerDetails(SummaryStruct, frozen=True):
     what_changed: WhatChanged | None = None
     began_ms: int = 0
     """The start that the engine displayed, if it preceded the detection."""
+    served_ms: int = 0
+    """The recovery that the engine displayed, if it preceded the closure."""
 
 
 class IncidentAction(SummaryStruct, frozen=True):
@@ -255,6 +257,15 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """If the subject is an instance, its name for people."""
     anomalous_services: tuple[str, ...] = ()
     """The names for people of the services that ``signs`` describes."""
+    served_ms: int = 0
+    """When users were served again, if that is known to precede ``ended_ms``."""
+    sites_down_ms: int = 0
+    """For how long a site of the closed incident was down."""
+
+    @property
+    def lasted_ms(self) -> int:
+        """The time until users were served again or else until the closure, or 0 if unknown."""
+        return max(0, (self.served_ms or self.ended_ms) - self.since_ms) if self.since_ms else 0
 
     @property
     def subject_name(self) -> str:

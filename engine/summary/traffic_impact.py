@@ -83,23 +83,27 @@ class MeasuredTraffic:
         )
         return totals[len(totals) // 2] if len(totals) > 2 * f else None
 
+    def outage(self, closed_ms: int, f: int, min_permille: int = MIN_OUTAGE_PERMILLE) -> Periods:
+        """Return the period from the first to the last failed request, or none if too few have failed."""
+        failed, requests = self.totals(f) or (0, 0)
+        if not closed_ms or failed < MIN_FAILED or 1_000 * failed < min_permille * requests:
+            return ()
+        reports = [[it for it in one.values() if it.failed] for one in self._by_agent.values()]
+        reports = [it for it in reports if it]
+        first_age_ms = median_low(max(it.first_age_ms for it in one) for one in reports)
+        last_age_ms = median_high(min(it.last_age_ms for it in one) for one in reports)
+        period = (closed_ms - first_age_ms, closed_ms - last_age_ms)
+        return (period,) if first_age_ms > last_age_ms else ()
+
     def extended(self, probed: Periods, closed_ms: int, f: int) -> Periods:
         """Return the periods in which probes failed, extended to the failures in the access logs.
 
         A probe requests one URL, so it may see only a small part of an outage. The result is
         ``probed`` if that is empty, or if the logs show no failures outside it.
         """
-        failed, requests = self.totals(f) or (0, 0)
-        is_outage = failed >= MIN_FAILED and 1_000 * failed >= MIN_OUTAGE_PERMILLE * requests
-        if not (probed and closed_ms and is_outage):
+        if not (probed and (logged := self.outage(closed_ms, f))):
             return probed
-        reports = [[it for it in one.values() if it.failed] for one in self._by_agent.values()]
-        reports = [it for it in reports if it]
-        first_age_ms = median_low(max(it.first_age_ms for it in one) for one in reports)
-        last_age_ms = median_high(min(it.last_age_ms for it in one) for one in reports)
-        if first_age_ms <= last_age_ms:
-            return probed
-        first_ms, last_ms = closed_ms - first_age_ms, closed_ms - last_age_ms
+        ((first_ms, last_ms),) = logged
         (since_ms, _), (_, end_ms) = probed[0], probed[-1]
         is_earlier = first_ms < since_ms - LOG_DELAY_MS
         is_later = bool(end_ms) and last_ms > end_ms + LOG_DELAY_MS

@@ -21,6 +21,8 @@ LOOKBACK_MS = 24 * 3_600_000
 """A change that is not blamed is listed if it was made at most this long before the incident."""
 SAME_DEPLOYMENT_MS = 30_000
 """Changes of one service that go live within this time of each other are one deployment."""
+LAST_CHANGES_MS = 120_000
+"""A change this long before the end of an incident may have been its repair."""
 MAX_BLAMED = 4
 MAX_OTHERS = 5
 MIN_HOST_CHANGES = 2
@@ -98,6 +100,14 @@ def what_changed(
         if suspects
         else "",
     )
+
+
+def with_later_changes(listed: WhatChanged, current: WhatChanged, closed_ms: int) -> WhatChanged:
+    """Return a closed incident's ``listed`` changes, with the last ones that were observed only afterwards."""
+    known = {it.id for it in (*listed.blamed, *listed.others)}
+    from_ms = closed_ms - LAST_CHANGES_MS
+    late = [it for it in current.others if it.id not in known and from_ms <= it.at_ms <= closed_ms]
+    return replace(listed, others=(*late, *listed.others)) if late else listed
 
 
 def is_in_effect(change: ShownChange, changes: Iterable[ShownChange], at_ms: int) -> bool:

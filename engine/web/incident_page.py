@@ -56,6 +56,8 @@ class IncidentView(NamedTuple):
     markers: Sequence[Marker] = ()
     services: Sequence[str] = ()
     """The services to whose pages the incident page links."""
+    served_ms: int | None = None
+    """When users were served again, if that is known to precede the closure."""
 
     @property
     def started_ms(self) -> int:
@@ -111,6 +113,7 @@ def view_of_row(
         state.trends.get(brief.impact_service),
         change_markers(blamed),
         [it for it in named if it and it in state.services],
+        row.served_ms,
     )
 
 
@@ -125,6 +128,7 @@ def view_of_details(details: IncidentDetails) -> IncidentView:
         timeline=details.timeline,
         trend=details.trend,
         services=[past.service] if past.service else [],
+        served_ms=past.served_ms,
     )
 
 

@@ -197,6 +197,8 @@ def _describe_certainty(told: Postmortem) -> str:
 
 def _describe_impact(told: Postmortem) -> str:
     felt = told.impact
+    if felt.site_outages and not felt.bad:
+        return "a site was down for its users"
     if not felt.subject:
         return "there is no data on user impact"
     if not felt.bad:

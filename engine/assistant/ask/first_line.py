@@ -182,12 +182,12 @@ def answer_durations(
     ends_ms = log_ends_ms or now_ms
     ordered = sorted(rows, key=lambda it: it.opened_ms)
     named = [
-        f"{it.title} ({format_time_span((it.closed_ms or ends_ms) - it.opened_ms)})"
+        f"{it.title} ({format_time_span((it.ended_ms or ends_ms) - it.opened_ms)})"
         for it in ordered
     ]
     in_all_ms = until_ms = 0
     for it in ordered:  # Count overlapping time only once.
-        closed_ms = it.closed_ms or ends_ms
+        closed_ms = it.ended_ms or ends_ms
         in_all_ms += max(0, closed_ms - max(it.opened_ms, until_ms))
         until_ms = max(until_ms, closed_ms)
     count = f"{len(rows)} incidents{_subject_qualifier(subject)}{when}"
@@ -390,7 +390,7 @@ class IncidentAnswerer:
 
     def _times(self) -> str:
         told = self._told
-        end_ms = told.ended_ms
+        end_ms = self._account.served_ms or told.ended_ms
         lasted_ms = (end_ms or self._now_ms) - told.began_ms
         broken = describe_problem(self._account)
         if told.log_ends_ms:

@@ -592,7 +592,7 @@ def matching_incidents(
 
     def order(row: PastIncident) -> tuple[int, ...]:
         lasted_ms = (
-            (row.closed_ms or now_ms) - row.opened_ms if question.aim is QuestionIntent.WORST else 0
+            (row.ended_ms or now_ms) - row.opened_ms if question.aim is QuestionIntent.WORST else 0
         )
         said = incident_keywords(row) if question.words else ()
         is_known = not row.is_vague and row.opened_ms >= recent_ms

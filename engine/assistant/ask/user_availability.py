@@ -50,13 +50,14 @@ class UserAvailability(msgspec.Struct, frozen=True):
 
         Those results are recorded in the ledger.
         """
-        spans = (bad for _, probes in incidents for bad in probes.bad)
+        spans = (bad for _, probes in incidents for bad in (*probes.bad, *probes.sites))
         covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
         new = [
             it
             for it in spans
             if not any(
-                began <= it[1] and it[0] <= (ended or FOREVER_MS) for began, ended in self.bad
+                began <= (it[1] or FOREVER_MS) and it[0] <= (ended or FOREVER_MS)
+                for began, ended in self.bad
             )
         ]
         return UserAvailability(

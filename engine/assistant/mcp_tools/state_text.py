@@ -261,7 +261,5 @@ def similar_incidents(
     ranked = sorted(filter(shared, earlier), key=lambda it: (-len(shared(it)), -it.opened_ms))
     for it in ranked[:limit]:
         yield f"{it.key} at {date_time(it.opened_ms)} (same {', '.join(shared(it))}): {it.title}"
-        outcome = (
-            f"{describe_status(it.shown_status)} after {duration(it.closed_ms - it.opened_ms)}"
-        )
+        outcome = f"{describe_status(it.shown_status)} after {duration(it.ended_ms - it.opened_ms)}"
         yield f"  cause {it.cause_status}; {outcome}; {it.done}"

@@ -60,6 +60,7 @@ from engine.summary.formatting import (
 from engine.summary.impact import MAX_GAP_MS
 from engine.summary.model import IncidentSummary, SuspectedCause
 from engine.summary.names import labelled_anomaly, labelled_plan, labelled_signal
+from engine.summary.outage_times import clipped
 from engine.summary.requested_plans import proposal_origin
 from engine.symptoms.recovery import is_external_caller
 
@@ -92,10 +93,10 @@ def build_postmortem(
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
     before = _possibly_affecting_users(gathered, gathered.before, seen)
     felt = _impact(gathered, incident, colours, seen, before, probes)
-    account = build_final_summary(gathered, felt, seen)
+    account = build_final_summary(gathered, replace(felt, site_outages=probes.sites), seen)
     began_ms = account.since_ms
-    has_helped = any(it.helped for it in account.deeds)
-    times = _times(gathered, incident, felt, began_ms, has_helped=has_helped, is_alone=not before)
+    felt = replace(felt, site_outages=clipped(probes.sites, began_ms, gathered.closed_ms))
+    times = _times(gathered, incident, felt, account, is_alone=not before)
     cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)
     if account.cause is not None and account.cause.is_confirmed:
         cause = _confirmed(cause, account.cause)
@@ -240,7 +241,7 @@ def _evidence_of_no_impact(
     assert gathered.incident is not None, "only an incident in the ledger has an impact"
     counted, manifest = gathered.beside.felt, gathered.council.manifest
     failed, _ = gathered.traffic.totals(gathered.council.genesis.f) or (0, 0)
-    if failed or (counted is not None and counted.subject):
+    if failed or probes.sites or (counted is not None and counted.subject):
         return ""
     if any(
         is_external_caller(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
@@ -279,18 +280,16 @@ def _times(
     gathered: IncidentCollector,
     incident: IncidentLifecycleState,
     felt: Impact,
-    began_ms: int,
+    account: IncidentSummary,
     *,
-    has_helped: bool,
     is_alone: bool,
 ) -> StageDurations:
+    began_ms, has_helped = account.since_ms, any(it.helped for it in account.deeds)
     # The time to notice needs a failure from before the incident opened. It is unknown if another
     # incident was open, because the first failed request cannot be attributed then.
     notice_ms = (gathered.opened_ms - began_ms or None) if felt.bad and is_alone else None
-    served_ms = felt.bad[-1][1] if felt.bad else gathered.closed_ms
-    if served_ms:
-        # If only some requests fail, the probe may see no failure right before the fix.
-        served_ms = max(served_ms, gathered.acted_ms)
+    is_failing = felt.bad and not felt.bad[-1][1]
+    served_ms = 0 if is_failing else account.served_ms or gathered.closed_ms
     mending = [it.number for it in incident.attempts if completed_actions(it)]
     decided_ms = gathered.decided_ms.get(mending[-1]) if mending else None
     over = bool(served_ms and gathered.closed_ms)
@@ -323,7 +322,11 @@ def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]
         measured.append((since_ms, text))
         if end_ms:
             measured.append((end_ms, f"measured that {request_name(felt.subject)} succeeded again"))
-    who = "swarm" if felt.by_page or felt.by_access_log else "probe"
+    for since_ms, end_ms in felt.site_outages[:MAX_FAILURE_PERIODS] if not shown else ():
+        measured.append((since_ms, "measured that a site was down"))
+        if end_ms and end_ms != gathered.closed_ms:
+            measured.append((end_ms, "measured that the site was up again"))
+    who = "swarm" if felt.site_outages or felt.by_page or felt.by_access_log else "probe"
     moments = [
         *build_timeline(_without_lone_claims(gathered), gathered.phrases),
         *(TimelineMoment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),

@@ -20,6 +20,7 @@ from engine.summary.builder import (
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter, estimate_logged_requests
 from engine.summary.model import IncidentSummary, UserImpact
 from engine.summary.names import labelled_changes
+from engine.summary.outage_times import MeasuredFailures, as_displayed
 from engine.summary.traffic_impact import MIN_FAILED
 
 
@@ -31,7 +32,14 @@ def build_final_summary(
     first_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
     began_ms = incident_start_ms(first_ms, gathered.beside.began_ms)
     changes = gathered.beside.what_changed
+    closed_ms, acted_ms = gathered.closed_ms, max(gathered.opened_ms, gathered.acted_ms)
+    failures = MeasuredFailures(
+        felt.site_outages, felt.bad, bool(felt.shared_with), gathered.traffic
+    )
+    served_ms = failures.served_ms(acted_ms, closed_ms, gathered.council.genesis.f)
     around = SummaryContext(
+        served_ms=as_displayed(served_ms, gathered.beside.served_ms, closed_ms),
+        site_outages=felt.site_outages,
         since_ms=began_ms,
         noticed_ms=gathered.opened_ms if felt.by_page else 0,
         ended_ms=gathered.closed_ms,

@@ -10,7 +10,7 @@ from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
-from engine.summary.findings import is_symptom
+from engine.summary.findings import is_symptom, sites_with_error_page
 from engine.summary.formatting import (
     capitalize_first,
     describe_losses,
@@ -20,8 +20,10 @@ from engine.summary.formatting import (
     describe_response,
     describe_what_changed,
     describe_what_fails,
+    down_site_names,
     format_impact_share,
     format_time_span,
+    name_sites,
     service_names,
 )
 from engine.summary.impact import MIN_IMPACT_PERMILLE
@@ -97,6 +99,9 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     if felt.is_kept:
         return f"{capitalize_first(describe_no_impact(felt))}."
     share = capitalize_first(format_impact_share(felt))
+    is_counted = felt.is_counted and not sites_with_error_page(account.findings)
+    if (sites := down_site_names(account)) and not is_counted:
+        return f"Users of {name_sites(sites)}."
     if felt.is_probe_only:
         return "Users of the probed URL; the share of user requests that failed is unknown."
     is_measured = felt.is_counted or felt.permille >= MIN_IMPACT_PERMILLE
@@ -124,17 +129,18 @@ def _how_long(told: Postmortem, at: TimeFormatter) -> str:
         return f"Since {began} on {first}; still open when the ledger ends at {ends}."
     if not told.ended_ms:
         return f"Since {began} on {first}; still open."
-    last = at(told.ended_ms, "%-d %B %Y")
+    ended_ms = (told.account.served_ms if told.account else 0) or told.ended_ms
+    last = at(ended_ms, "%-d %B %Y")
     day = "" if last == first else f"{last}, "
-    lasted_ms, felt_ms = told.ended_ms - told.began_ms, told.impact.bad_ms
+    lasted_ms, felt_ms = ended_ms - told.began_ms, told.impact.bad_ms
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
-    began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
+    began, end = at(told.began_ms, clock), at(ended_ms, f"{clock} %Z")
     at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
-    users = f"{at_least}{format_time_span(felt_ms)} of user impact, " if felt_ms else ""
-    return (
-        f"{users}{format_time_span(lasted_ms)}{' in total' if users else ''} on {first}, from "
-        f"{began} to {day}{end}."
-    )
+    lasted = format_time_span(lasted_ms)
+    users = f"{at_least}{format_time_span(felt_ms)}" if felt_ms else ""
+    if users:
+        lasted = f"{users} of user impact" + ("" if users == lasted else f", {lasted} in total")
+    return f"{lasted} on {first}, from {began} to {day}{end}."
 
 
 def times_note(told: Postmortem) -> str:

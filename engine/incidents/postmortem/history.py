@@ -15,6 +15,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import FaultKind
+from engine.diagnosis.timing import LEAD_MS
 from engine.incidents.change_history import with_current_entries
 from engine.incidents.finding_store import read_worst_findings
 from engine.incidents.postmortem.as_text import WIDTH
@@ -24,7 +25,13 @@ from engine.incidents.postmortem.details import incident_details
 from engine.incidents.postmortem.impact import FailurePeriod, failure_periods, incident_start_ms
 from engine.incidents.postmortem.index import IncidentIndex, IndexedIncident
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.incidents.postmortem.listing import NOISE, with_finding_text, with_impact_start
+from engine.incidents.postmortem.listing import (
+    NOISE,
+    failures_during,
+    overlapping_keys,
+    with_finding_text,
+    with_impact_start,
+)
 from engine.incidents.postmortem.log_examples import with_log_examples
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
@@ -43,6 +50,7 @@ from engine.stream.state import ScreenState
 from engine.summary.change_text import for_llm
 from engine.summary.formatting import broke, describe_alerts, logged_cause_id
 from engine.summary.model import OffLedgerDetails, SuspectedCause
+from engine.summary.outage_times import MeasuredFailures, as_displayed, clipped
 from engine.summary.phrases import UNNAMED_ALERT
 
 BEFORE_MS = 30_000
@@ -122,17 +130,38 @@ class IncidentHistory:
         """Return all incidents, newest first."""
         self._index.catch_up(progress)
         beside, rows = self._beside(), self._index.all()
+        shared, failed = overlapping_keys(rows), sorted(failure_periods(self._index.colours()))
         if self._fold.genesis.probe:
-            hold_ms = self.fleet.objective.hold_ms
-            began = with_impact_start(rows, failure_periods(self._index.colours()), hold_ms)
+            began = with_impact_start(rows, failed, self.fleet.objective.hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
         rows = self.with_finding_texts(rows) if self._for_people else rows
         rows = [self._with_changes(row, beside.get(row.key, NO_EXTRA_DETAILS)) for row in rows]
-        return [
-            _with_observed_details(self._from_first_failure(row, beside), beside.get(row.key))
-            for row in rows
-        ]
+        rows = [self._from_first_failure(row, beside) for row in rows]
+        rows = [self._until_served(it, failed, beside, is_shared=it.key in shared) for it in rows]
+        return [_with_observed_details(row, beside.get(row.key)) for row in rows]
+
+    def _until_served(
+        self,
+        row: PastIncident,
+        slo_failures: Sequence[FailurePeriod],
+        beside: Mapping[str, OffLedgerDetails],
+        *,
+        is_shared: bool,
+    ) -> PastIncident:
+        """Return the incident with the time at which its users were served again, if that is known."""
+        if not row.closed_ms or row.is_unverified:
+            return row
+        found = self._index.incident(row.key)
+        probed = failures_during(found.row, slo_failures, self._fold.manifest.objective.hold_ms)
+        failures = MeasuredFailures(
+            found.site_outages, probed or self.probes(row.key).bad, is_shared, found.traffic
+        )
+        acted_ms = max(found.row.opened_ms, found.acted_ms)
+        served_ms = failures.served_ms(acted_ms, row.closed_ms, self._fold.genesis.f)
+        displayed_ms = beside.get(row.key, NO_EXTRA_DETAILS).served_ms
+        served_ms = as_displayed(served_ms, displayed_ms, row.closed_ms)
+        return replace(row, served_ms=served_ms if served_ms > row.opened_ms else 0)
 
     def _with_changes(self, row: PastIncident, beside: OffLedgerDetails) -> PastIncident:
         """Return the incident with its changes and their newest verdicts, but without their diffs."""
@@ -212,13 +241,13 @@ class IncidentHistory:
 
     def _outages(self, row: PastIncident, beside: OffLedgerDetails) -> Sequence[FailurePeriod]:
         """Return the periods of an incident in which user requests failed, by probes or access logs."""
-        if bad := self.probes(row.key).bad:
+        probes, felt = self.probes(row.key), beside.felt
+        if bad := (*probes.bad, *clipped(probes.sites, row.opened_ms, row.closed_ms)):
             return [(since_ms, end_ms or row.closed_ms) for since_ms, end_ms in bad]
-        felt = beside.felt
         if felt is None or not felt.subject or felt.is_kept:
-            return ()
+            return self._index.incident(row.key).traffic.outage(row.closed_ms, self._fold.genesis.f)
         since_ms = felt.since_ms or row.opened_ms
-        return [(since_ms, since_ms + felt.lasted_ms if felt.lasted_ms else row.closed_ms)]
+        return [(since_ms, since_ms + felt.lasted_ms if felt.lasted_ms else row.ended_ms)]
 
     def _collected(self, key: str, *, for_people: bool) -> tuple[Postmortem, IncidentCollector]:
         """Return an incident's postmortem, and what the ledger records about the incident."""
@@ -263,7 +292,7 @@ class IncidentHistory:
         return told, gathered
 
     def probes(self, key: str) -> ProbeEvidence:
-        """Return the results of the agents' probes of the user-facing URLs during the incident ``key``.
+        """Return the results of the agents' probes and the sites' probes during the incident ``key``.
 
         Call ``all`` first, so that the incident is in the index.
 
@@ -273,7 +302,9 @@ class IncidentHistory:
         found = self._index.incident(key)
         row, hold_ms = found.row, self._fold.manifest.objective.hold_ms
         f = self._fold.genesis.f
-        return probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
+        evidence = probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
+        sites = clipped(found.site_outages, row.opened_ms - LEAD_MS, row.closed_ms)
+        return evidence._replace(sites=sites, is_complete=evidence.is_complete and not sites)
 
     def story(self, key: str, width: int = WIDTH) -> str:
         """Return an incident's postmortem as plain text wrapped to ``width``, with times in local time.

@@ -17,17 +17,19 @@ from msgspec.structs import replace
 
 from engine.consensus.ledger.compressed import MAX_STATE_BYTES, compress_bytes, decompress_bounded
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import StateEvent
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.entry_times import HORIZON, Timestamp
 from engine.core.codec import Malformed
 from engine.core.io.files import open_or_recreate_database
-from engine.core.types import ProbeRun, ProbeSummary, SloProbeReported
+from engine.core.types import ImpactMeasured, ProbeRun, ProbeSummary, SloProbeReported
 from engine.incidents.postmortem.impact import ProbeStateChange, record_probe_report
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import IncidentListBuilder
 from engine.stream.past_incidents import PastIncident
+from engine.summary.outage_times import follow_site_outages, shifted
+from engine.summary.traffic_impact import MAX_SERVICES_PER_AGENT, MeasuredTraffic, Periods
 
-CACHE_VERSION = 12
+CACHE_VERSION = 13
 """Version of the cache format. Increase it when the meaning of the rows changes."""
 SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""
@@ -68,6 +70,20 @@ class IndexedIncident(msgspec.Struct):
     """Each clock step while it was open: the first entry after the step, and its size."""
     probes: dict[str, tuple[ProbeRun, ...]] = {}
     """The probe results of each agent."""
+    site_outages: Periods = ()
+    acted_ms: int = 0
+    """When the last fix was executed."""
+    counts: dict[str, tuple[ImpactMeasured, ...]] = {}
+    """The requests that each agent counted in access logs."""
+
+    @property
+    def traffic(self) -> MeasuredTraffic:
+        """The agents' counts of the users' requests."""
+        traffic = MeasuredTraffic()
+        for agent, counts in self.counts.items():
+            for it in counts:
+                traffic.add(agent, it)
+        return traffic
 
     def aligned_ms(self, number: int, at_ms: int) -> int:
         """Correct the timestamp of one of the incident's ledger entries for later jumps of the system clock.
@@ -141,6 +157,7 @@ class IncidentIndex:
                         self._states[newest[0]] = newest[1]
                     self._note(listing.rows[it.incident], it, time)
                     listing.changed.add(it.incident)
+            self._follow_sites(replay.council, listing, time.at_ms)
             if number >= newest[0] + SNAPSHOT_EVERY_ENTRIES:
                 newest = (number, replay.state())
             if number % 2_048 == 0:
@@ -150,11 +167,22 @@ class IncidentIndex:
             found.row = replace(listing.rows[key], times_observed=found.times_observed)
         return sorted(listing.changed)
 
+    def _follow_sites(
+        self, machine: IncidentStateMachine, listing: IncidentListBuilder, at_ms: int
+    ) -> None:
+        for it in machine.open_incidents:
+            if (found := self._incidents.get(it.key)) is not None:
+                found.site_outages = follow_site_outages(found.site_outages, it, machine, at_ms)
+                listing.changed.add(it.key)
+
     def _step_clock(self, listing: IncidentListBuilder, number: int, step_ms: int) -> None:
         listing.step_clock(step_ms)
         for key, row in listing.rows.items():
             if not row.closed_ms:
-                self._incidents[key].steps.append((number, step_ms))
+                found = self._incidents[key]
+                found.steps.append((number, step_ms))
+                found.site_outages = shifted(found.site_outages, step_ms)
+                found.acted_ms += step_ms if found.acted_ms else 0
 
     def _note(self, row: PastIncident, it: StateEvent, time: Timestamp) -> None:
         number = it.sequence_number
@@ -164,6 +192,11 @@ class IncidentIndex:
             found.probes.setdefault(it.author, it.operation.runs)
             return
         found.last = number
+        if isinstance(it.operation, ImpactMeasured):
+            counts = (*found.counts.get(it.author, ()), it.operation)
+            found.counts[it.author] = counts[:MAX_SERVICES_PER_AGENT]
+        if it.kind == "acted on":
+            found.acted_ms = time.at_ms
         if it.kind == "closed":
             found.times_observed &= time.is_observed
 

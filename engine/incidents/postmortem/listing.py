@@ -111,14 +111,30 @@ def with_impact_start(
     found, until_ms, failed = [], 0, sorted(failed)
     for row in sorted(rows, key=lambda it: it.opened_ms):
         # While another incident was open, a failed request cannot be attributed to this one.
-        if until_ms < row.opened_ms:
-            # Skip later failures, for speed: a year has thousands of incidents and failures.
-            before = failed[: bisect_right(failed, (row.closed_ms or FOREVER_MS, FOREVER_MS))]
-            if bad := periods_during(before, row.opened_ms, row.closed_ms, hold_ms):
-                row = replace(row, opened_ms=min(row.opened_ms, bad[0][0]))
+        if until_ms < row.opened_ms and (bad := failures_during(row, failed, hold_ms)):
+            row = replace(row, opened_ms=min(row.opened_ms, bad[0][0]))
         found.append(row)
         if row.status not in NOISE:
             until_ms = max(until_ms, row.closed_ms or FOREVER_MS)
+    return found
+
+
+def failures_during(
+    row: PastIncident, failed: Sequence[FailurePeriod], hold_ms: int
+) -> tuple[FailurePeriod, ...]:
+    """Return those of the sorted periods in ``failed`` that belong to an incident."""
+    # Skip later failures, for speed: a year has thousands of incidents and failures.
+    before = failed[: bisect_right(failed, (row.closed_ms or FOREVER_MS, FOREVER_MS))]
+    return periods_during(before, row.opened_ms, row.closed_ms, hold_ms)
+
+
+def overlapping_keys(rows: Iterable[PastIncident]) -> set[str]:
+    """Return the keys of the incidents that were open at the same time as another one."""
+    found, longest, until_ms = set[str](), "", 0
+    for row in sorted((it for it in rows if it.status not in NOISE), key=lambda it: it.opened_ms):
+        if row.opened_ms < until_ms:
+            found |= {row.key, longest}
+        until_ms, longest = max((until_ms, longest), (row.closed_ms or FOREVER_MS, row.key))
     return found
 
 

@@ -61,6 +61,8 @@ class Impact(PostmortemPart, frozen=True, kw_only=True):
     """How many of the agents' probes failed, also if they were too few to mark a period as bad."""
     by_access_log: bool = False
     """Whether access logs extend ``bad``, because the probes saw only a part of the outage."""
+    site_outages: tuple[tuple[int, int], ...] = ()
+    """The periods in which a site of the incident was down, according to that site's own probe."""
 
 
 class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):

@@ -34,6 +34,8 @@ class ProbeEvidence(NamedTuple):
     failed: int = 0
     is_complete: bool = False
     """Whether successful probes cover the whole incident and no agent recorded a failure."""
+    sites: tuple[FailurePeriod, ...] = ()
+    """The periods in which a site of the incident was down, according to that site's own probe."""
 
 
 NO_EVIDENCE = ProbeEvidence()

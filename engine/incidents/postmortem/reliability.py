@@ -10,6 +10,7 @@ from engine.incidents.postmortem.impact import FailurePeriod
 from engine.incidents.postmortem.listing import NOISE
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import HistoryDay, IncidentHistory
+from engine.summary.outage_times import merged
 
 MAX_DAYS = 366
 MAX_LISTED = 300
@@ -45,7 +46,7 @@ def reliability(
     today = today.replace(hour=0, minute=0, second=0, microsecond=0)
     ages = range(max(1, min(days, MAX_DAYS)) - 1, -1, -1)
     starts = [round((today - timedelta(days=it)).timestamp() * 1_000) for it in ages]
-    merged = _merged((since_ms, end_ms or now_ms) for since_ms, end_ms in outages)
+    down = merged(outages, now_ms)
     began_ms = min([began_ms or now_ms, *(it.opened_ms for it in rows)])
     listed = [
         _as_of(it, now_ms)
@@ -56,9 +57,9 @@ def reliability(
 
     def figures(from_ms: int, to_ms: int) -> HistoryDay:
         opened = [it for it in listed if from_ms <= it.opened_ms < to_ms]
-        lasted = [it.closed_ms - it.opened_ms for it in opened if _has_recovery(it)]
+        lasted = [it.ended_ms - it.opened_ms for it in opened if _has_recovery(it)]
         first_ms, last_ms = max(from_ms, began_ms), min(to_ms, now_ms)
-        down_ms = sum(max(0, min(end, last_ms) - max(since, first_ms)) for since, end in merged)
+        down_ms = sum(max(0, min(end, last_ms) - max(since, first_ms)) for since, end in down)
         return HistoryDay(
             from_ms,
             len(opened),
@@ -85,14 +86,6 @@ def _as_of(row: PastIncident, now_ms: int) -> PastIncident:
     """Return an incident as still open if it closed after ``now_ms``, as in a replay."""
     if row.closed_ms <= now_ms:
         return row
-    return replace(row, closed_ms=0, status=IncidentStatus.OPEN, repair="", is_false_alarm=False)
-
-
-def _merged(periods: Iterable[FailurePeriod]) -> list[FailurePeriod]:
-    found: list[FailurePeriod] = []
-    for since_ms, end_ms in sorted(periods):
-        if found and since_ms <= found[-1][1]:
-            found[-1] = (found[-1][0], max(found[-1][1], end_ms))
-        else:
-            found.append((since_ms, end_ms))
-    return found
+    return replace(
+        row, closed_ms=0, served_ms=0, status=IncidentStatus.OPEN, repair="", is_false_alarm=False
+    )

@@ -37,7 +37,9 @@ from engine.summary.formatting import (
     capitalize_first,
     describe_change,
     describe_losses,
+    down_site_names,
     headline,
+    name_sites,
     request_name,
     service_names,
 )
@@ -159,6 +161,13 @@ class PostmortemSections:
 
     def _probe_results(self, *, is_counted: bool) -> str:
         """Describe the probes' results for an incident in which they measured no outage."""
+        if outages := self._told.impact.site_outages:
+            spans = [
+                f"from {self._moment(since)} {f'to {self._moment(end)}' if end else 'until now'}"
+                for since, end in outages[:5]
+            ]
+            names = down_site_names(self._told.account) if self._told.account else []
+            return f"The probe of {name_sites(names) or 'a site'} failed {join_with_and(spans)}."
         if failed := self._told.impact.failed_probes:
             return f"{failed} of the agents' probes failed."
         if {permille for it in self._told.served for _, permille in it.points} == {1_000}:

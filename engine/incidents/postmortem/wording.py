@@ -31,7 +31,7 @@ STATUS_NAMES: dict[str, str] = {
     IncidentStatus.OBSERVED: "Escalated (observe-only policy)",
     IncidentStatus.TAKEN_OVER: "Acknowledged (taken over by an operator)",
     IncidentStatus.RECOVERED: "Resolved",
-    IncidentStatus.SUBSIDED: "Resolved (without a fix)",
+    IncidentStatus.SUBSIDED: "Resolved (without an automatic fix)",
     IncidentStatus.UNFOUNDED: "Resolved (false alarm)",
     IncidentStatus.ENDED: "Resolved (closed by an operator)",
     IncidentStatus.UNAIDED: "Resolved (by itself or manually)",

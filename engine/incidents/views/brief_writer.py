@@ -80,7 +80,12 @@ class BriefWriter:
             if known is None or known[0] != inputs:
                 brief = self._brief(incident, summary, row, state, resources, changes)
                 began_ms = summary.since_ms if 0 < summary.since_ms < row.opened_ms else None
-                known = (inputs, replace(row, brief=brief, began_ms=began_ms))
+                known = (
+                    inputs,
+                    replace(
+                        row, brief=brief, began_ms=began_ms, served_ms=summary.served_ms or None
+                    ),
+                )
             self._built[row.key] = known
             return known[1]
 

@@ -25,7 +25,7 @@ from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
 from engine.stream.state import TimelineEntry
 from engine.summary.change_text import MAX_EXCERPT_LINE_CHARS, diff_excerpt
-from engine.summary.findings import is_symptom, request_path
+from engine.summary.findings import is_symptom, request_path, sites_with_error_page
 from engine.summary.formatting import (
     MINUTE_MS,
     broke,
@@ -38,6 +38,7 @@ from engine.summary.formatting import (
     describe_losses,
     describe_problem,
     describe_response,
+    describe_site_outage,
     follow_up_task,
     format_time_span,
     format_user_share,
@@ -176,15 +177,19 @@ def _state(
 
 def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     impact, losses = describe_impact(summary), describe_losses(summary)
+    has_error_page = bool(sites_with_error_page(summary.findings))
+    outage = describe_site_outage(summary) if has_error_page or not impact else ""
     if summary.is_over:
         felt = summary.felt
         if felt.is_counted and felt.asked and not felt.is_kept:  # The counts include the share.
-            lasted = f" in {format_time_span(felt.lasted_ms)}" if felt.lasted_ms else ""
+            is_timed = felt.lasted_ms and not has_error_page
+            lasted = f" in {format_time_span(felt.lasted_ms)}" if is_timed else ""
             return capitalize_first(f"{losses}{lasted}")
-        text = "; ".join(filter(None, (impact, losses if felt.failed or not impact else "")))
+        text = "; ".join(filter(None, (impact, losses if felt.failed or not impact else outage)))
         return capitalize_first(
             text or "the impact on users was not measured", service_names(summary)
         )
+    impact = "; ".join(filter(None, (impact, outage)))
     if not impact and context.why_uncounted:
         return f"Unknown: {context.why_uncounted}"
     if not impact and not context.measures_users:

@@ -54,8 +54,9 @@ from engine.summary.findings import failing_sites
 from engine.summary.formatting import describe_response, follow_up_task, headline
 from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
+from engine.summary.outage_times import MeasuredFailures
 from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
-from engine.summary.what_changed import what_changed
+from engine.summary.what_changed import what_changed, with_later_changes
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -89,6 +90,7 @@ def _resolution(account: IncidentSummary) -> IncidentResolution:
         follow_up_task(account),
         account.ended_ms,
         account.is_unverified,
+        account.served_ms,
     )
 
 
@@ -105,12 +107,26 @@ def closed_incident_summary(
     read = {it.complaint: "" for it in known} | {it.line: it.told for it in known}
     timeline = timelines.timeline(key) if timelines is not None else ()
     closed_ms = timelines.closed_ms.get(key, 0) if timelines is not None else 0
+    if feelings is not None and before is not None:
+        before = feelings.told[key] = _with_last_changes(
+            before, incident, council, feelings, closed_ms
+        )
     felt = _total_impact(incident, council, feelings)
     if feelings is not None and (measured := feelings.measured.get(key)) is not None:
         felt = measured.with_logged_duration(felt, closed_ms, council.genesis.f)
     opened_ms = timelines.opened_ms.get(key, 0) if timelines is not None else 0
+    failures = MeasuredFailures(
+        timelines.site_outages.get(key, ()) if timelines is not None else ()
+    )
+    if feelings is not None:
+        failures = MeasuredFailures(
+            failures.sites, *feelings.failed_probes(key), feelings.measured.get(key)
+        )
+    acted_ms = max([opened_ms, *(it.at_ms for it in timeline if it.kind == "acted")])
     seen = SummaryContext(
         since_ms=_since_ms(key, opened_ms, felt, feelings),
+        served_ms=failures.served_ms(acted_ms, closed_ms, council.genesis.f),
+        site_outages=failures.sites,
         noticed_ms=opened_ms,
         ended_ms=closed_ms,
         felt=felt,
@@ -126,8 +142,29 @@ def closed_incident_summary(
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
     summary = build_summary(incident, council, seen, lambda it: read.get(it.template))
+    if feelings is not None:
+        feelings.served[key] = summary.served_ms
     suspects = with_observed_exits(summary.suspects, None, known)
     return replace(summary, suspects=suspects, site=before.site if before is not None else "")
+
+
+def _with_last_changes(
+    before: IncidentSummary,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    feelings: ImpactTracker,
+    closed_ms: int,
+) -> IncidentSummary:
+    """Add the changes that were made before the incident closed, but were observed too late for ``before``."""
+    history, listed = feelings.change_history, before.what_changed
+    if history is None or listed is None:
+        return before
+    made = tuple(it for it in history.changes if before.since_ms < it.at_ms <= closed_ms)
+    if not made:
+        return before
+    history = replace(history, changes=made)
+    current = what_changed(incident, council, history, before.suspects, before.since_ms)
+    return replace(before, what_changed=with_later_changes(listed, current, closed_ms))
 
 
 def recorded_summary(

@@ -53,6 +53,8 @@ from engine.remediation.resources.bindings import Binding
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
+from engine.summary.outage_times import follow_site_outages, shifted
+from engine.summary.traffic_impact import Periods  # noqa: TC001
 
 MAX_ENTRIES = 200
 MAX_BATCHES = 50
@@ -139,6 +141,8 @@ class IncidentTimelines:
         self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
         self.opened_ms: dict[IncidentKey, int] = {}
         self.closed_ms: dict[IncidentKey, int] = {}
+        self.site_outages: dict[IncidentKey, Periods] = {}
+        """When a site of each incident was down. A snapshot does not have these times."""
         self.news: deque[LaneEvent] = deque(maxlen=MAX_PENDING_EVENTS)
         """The timeline entries and batches that the stream has not yet taken, in order of arrival."""
         self.certificates: dict[IncidentKey, Digest] = {}
@@ -165,6 +169,9 @@ class IncidentTimelines:
         self._proven = proven
         for happening in happenings:
             self._tell(happening, received_ms)
+        for it in (it for it in self._council.open_incidents if it.key in self._timelines):
+            before = self.site_outages.get(it.key, ())
+            self.site_outages[it.key] = follow_site_outages(before, it, self._council, received_ms)
 
     def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
         """Return an incident's timeline, oldest entry first."""
@@ -232,6 +239,7 @@ class IncidentTimelines:
             is_open = not incident.status.is_closed or incident.closed_at >= number
             if key in self._timelines and incident.opened_at < number and is_open:
                 self._move_incident(key, range(number), step_ms)
+                self.site_outages[key] = shifted(self.site_outages.get(key, ()), step_ms)
 
     def _move_incident(self, key: IncidentKey, numbers: range, by_ms: int) -> None:
         timeline = self._timelines[key]
@@ -335,7 +343,7 @@ class IncidentTimelines:
 
     def _forget(self, key: IncidentKey) -> None:
         del self._timelines[key]
-        for times in (self.opened_ms, self.closed_ms):
+        for times in (self.opened_ms, self.closed_ms, self.site_outages):
             times.pop(key, None)
         self.certificates.pop(key, None)
         for digest in [digest for digest, its in self._by_certificate.items() if its == key]:
