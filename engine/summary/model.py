@@ -38,7 +38,7 @@ class UserImpact(SummaryStruct, frozen=True):
     is_counted: bool = False
     """Whether ``failed`` and ``asked`` were counted in access logs. Without ``asked``, ``failed`` is a lower bound."""
     is_lower_bound: bool = False
-    """Whether ``permille`` is from access logs and may be too low, because probes failed more often."""
+    """Whether ``permille`` is from access logs and may be too low, because probes failed more often or on an error page."""
     is_probe_only: bool = False
     """Whether probes failed but the fleet's access logs do not show it, so that the share of user requests is unknown."""
 

@@ -28,6 +28,7 @@ from engine.summary.formatting import (
 )
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import IncidentSummary, UserImpact
+from engine.summary.outage_times import total_ms
 from engine.summary.phrases import join_with_and
 
 TimeFormatter = Callable[[int, str], str]
@@ -133,6 +134,8 @@ def _how_long(told: Postmortem, at: TimeFormatter) -> str:
     last = at(ended_ms, "%-d %B %Y")
     day = "" if last == first else f"{last}, "
     lasted_ms, felt_ms = ended_ms - told.began_ms, told.impact.bad_ms
+    if told.impact.site_outages:
+        felt_ms = total_ms((*told.impact.bad, *told.impact.site_outages), told.ended_ms)
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
     began, end = at(told.began_ms, clock), at(ended_ms, f"{clock} %Z")
     at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "

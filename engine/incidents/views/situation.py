@@ -60,13 +60,19 @@ from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX, uncut_command
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.summary.builder import notes_in
-from engine.summary.findings import failing_routes, request_path
+from engine.summary.findings import (
+    failing_routes,
+    failing_sites,
+    request_path,
+    sites_with_error_page,
+)
 from engine.summary.formatting import (
     broke,
     capitalize_first,
     describe_impact,
     headline,
     logged_cause_id,
+    name_sites,
     strip_measurements,
 )
 from engine.summary.impact import ImpactTracker
@@ -368,7 +374,11 @@ def _impact(
     callers = [
         label(council, it) for it in council.manifest.callers_of(incident.subject)[:MAX_NAMED]
     ]
-    if account.felt.subject or incident.subject == subject:
+    if sites_with_error_page(account.findings):
+        # Neither the access log nor the probe of the user-facing URL shows these users.
+        sites = name_sites(failing_sites(account.findings))
+        yield NotificationField(FieldLabel.AFFECTED, f"users of {sites}")
+    elif account.felt.subject or incident.subject == subject:
         yield NotificationField(
             FieldLabel.AFFECTED,
             _affected_users(account) if subject == EXTERNAL_CALLER else f"users of {subject}",

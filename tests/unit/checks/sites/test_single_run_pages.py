@@ -49,6 +49,16 @@ def test_an_instance_without_monitoring_accounts_reveals_an_error_page(server, m
     assert (state_dir / "probes.json").read_bytes() == stored
 
 
+def test_an_error_page_lowers_the_availability_that_status_shows(server):  # noqa: F811
+    server.start().until("up")
+    server.app.pages["/"] = reply(body=NOTICE)
+    server.until("down")
+    server.app.pages.clear()
+    server.until("up")
+
+    assert server.step().availability_permille < 1_000
+
+
 def test_without_an_instance_the_content_is_listed_as_not_checked(server):  # noqa: F811
     report = inspect(server.start(), None)
 

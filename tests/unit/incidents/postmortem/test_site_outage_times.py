@@ -51,6 +51,7 @@ def test_an_open_incident_reports_an_error_page_as_its_impact(site: RecordedSite
     summary = open_incident_summary(site.incidents[0], site.council, None, {}, None)
 
     assert impact_of(site, summary).startswith(f"{SHOP} is down")
+    assert f"users of {SHOP}" in [it.words for it in site.problem.facts]
     assert site.history().overview(1, site.now_ms).availability < 0.6
 
 
