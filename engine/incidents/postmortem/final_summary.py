@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from engine.diagnosis.scope import is_apart_from_users
 from engine.incidents.postmortem.collector import IncidentCollector
-from engine.incidents.postmortem.impact import incident_start_ms
+from engine.incidents.postmortem.impact import incident_start_ms, site_onset_ms
 from engine.incidents.postmortem.model import Impact
 from engine.stream.state import ScreenState
 from engine.summary.builder import (
@@ -29,7 +29,8 @@ def build_final_summary(
 ) -> IncidentSummary:
     """Return the incident summary: what the notifications reported, plus what was learnt later."""
     assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
-    first_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
+    onset_ms = site_onset_ms(felt.site_outages, gathered.opened_ms, gathered.beside)
+    first_ms = min([onset_ms, *(since_ms for since_ms, _ in felt.bad)])
     began_ms = incident_start_ms(first_ms, gathered.beside.began_ms)
     changes = gathered.beside.what_changed
     closed_ms, acted_ms = gathered.closed_ms, max(gathered.opened_ms, gathered.acted_ms)

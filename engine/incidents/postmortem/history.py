@@ -22,7 +22,12 @@ from engine.incidents.postmortem.as_text import WIDTH
 from engine.incidents.postmortem.builder import build_postmortem
 from engine.incidents.postmortem.collector import NO_EXTRA_DETAILS, IncidentCollector
 from engine.incidents.postmortem.details import incident_details
-from engine.incidents.postmortem.impact import FailurePeriod, failure_periods, incident_start_ms
+from engine.incidents.postmortem.impact import (
+    FailurePeriod,
+    failure_periods,
+    incident_start_ms,
+    site_onset_ms,
+)
 from engine.incidents.postmortem.index import IncidentIndex, IndexedIncident
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import (
@@ -182,7 +187,8 @@ class IncidentHistory:
         since_ms = _usable_ms(details.felt.since_ms if details.felt is not None else 0, found)
         if not since_ms and (bad := self.probes(row.key).bad) and not self._overlaps(row):
             since_ms = bad[0][0]
-        derived_ms = min(row.opened_ms, since_ms or row.opened_ms)
+        onset_ms = site_onset_ms(found.site_outages, row.opened_ms, details)
+        derived_ms = min(onset_ms, since_ms or row.opened_ms)
         return replace(
             row, opened_ms=incident_start_ms(derived_ms, _usable_ms(details.began_ms, found))
         )

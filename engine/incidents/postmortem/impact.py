@@ -6,8 +6,10 @@ from typing import NamedTuple
 
 from engine.core.types import SloProbeReported
 from engine.incidents.postmortem.model import ImpactGraph
+from engine.incidents.views.incident_sites import SAME_OUTAGE_MS
 from engine.incidents.views.timelines import TOLERANCE_MS
 from engine.stream.state import Health, ScreenState
+from engine.summary.model import OffLedgerDetails
 
 MAX_GRAPH_SERVICES = 4
 """Maximum number of services in one graph, so that the lines stay distinguishable."""
@@ -123,6 +125,12 @@ def error_graphs(seen: Sequence[ScreenState], suspect: str) -> tuple[ImpactGraph
         )
         for name in chosen
     )
+
+
+def site_onset_ms(sites: Sequence[FailurePeriod], opened_ms: int, beside: OffLedgerDetails) -> int:
+    """Return when an incident's first site went down, if the engine stored no details. Otherwise ``opened_ms``."""
+    onset_ms = sites[0][0] if sites and beside == OffLedgerDetails() else opened_ms
+    return onset_ms if 0 <= opened_ms - onset_ms <= SAME_OUTAGE_MS else opened_ms
 
 
 def incident_start_ms(derived_ms: int, displayed_ms: int) -> int:

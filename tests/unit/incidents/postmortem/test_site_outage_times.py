@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from engine.checks.registry import CHECKS
 from engine.incidents.views.briefs import BriefContext, incident_brief
@@ -77,6 +78,16 @@ def test_counted_failures_do_not_include_an_error_page(
     assert "requests failed" in losses
     assert losses.startswith("at least") is is_incomplete
     assert (SHOP in losses) is is_incomplete
+
+
+def test_a_copied_ledger_starts_an_incident_when_its_site_went_down(site: RecordedSite) -> None:
+    site.take_down(200)
+    down_ms = site.now_ms - 9_000
+    site.findings = {key: replace(it, since_ms=down_ms) for key, it in site.findings.items()}
+    site.run(15, step_s=3)
+    [row] = (history := site.history()).all()
+
+    assert row.opened_ms == history.postmortem(row.key).began_ms == down_ms
 
 
 @pytest.mark.parametrize("status", [502, 0], ids=["site and log", "log only"])
