@@ -1,6 +1,7 @@
 """Collects what an agent's own telemetry shows about a service since a deployment. No I/O."""
 
 import re
+from http import HTTPStatus
 
 from msgspec.structs import replace
 
@@ -11,6 +12,7 @@ from engine.changes.verdicts.periods import extended, merged
 from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvidence
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
 from engine.checks.sites.outages import OWN_STATUSES
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
 from engine.core.types import ChangeKind, ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
@@ -19,6 +21,7 @@ from engine.symptoms.finding_anomalies import rests_on_old_requests, signal_of
 from engine.symptoms.site_outages import services_behind, site_may_need
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.bins import BIN_S
+from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.history import LogKey
 from engine.telemetry.probe_failures import (
     CLOSED,
@@ -150,18 +153,19 @@ class EvidenceCollector:
         ]
         # A schema has no time of change, and is often read only because something fails.
         earliest_ms = readings.started_ms - (0 if is_http else SITE_ONSET_MS)
-        broken_ms = (
-            it.seen_ms - it.onset_ms
+        broken = [
+            it
             for it in sites
-            if (it.service == service or not is_http)
+            if (it.service == service or not is_http or _is_wrong_page_of(service, it, manifest))
             and it.recorded.value in OWN_STATUSES
             and earliest_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
-        )
+        ]
         # An earlier outage cannot be blamed on a schema that was read late, but may be its effect.
         doubted_ms = readings.started_ms - (SITE_ONSET_MS if is_http else START_MS)
         return AgentEvidence(
             has_site_down=any(it.service == service or it.onset_ms >= doubted_ms for it in sites),
-            broken_site_ms=max(broken_ms, default=0),
+            broken_site_ms=max((it.seen_ms - it.onset_ms for it in broken), default=0),
+            has_wrong_page=any(it.recorded.value == HTTPStatus.OK for it in broken),
             needs_traffic=is_http
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),
             is_up=is_up and not window.is_stale(now_ms),
@@ -388,3 +392,8 @@ def _awaits_process(window: SlidingWindow, service: ServiceName) -> bool:
 def _started_ms(window: SlidingWindow, service: ServiceName) -> int:
     status = window.status(service)
     return status.generation.started_ms if status is not None and status.generation else 0
+
+
+def _is_wrong_page_of(service: ServiceName, outage: TrackedFinding, manifest: Manifest) -> bool:
+    """Check whether ``service`` may have made a wrong page, which a cache or a second proxy has passed on."""
+    return outage.recorded.value == HTTPStatus.OK and outage.service in manifest.callers_of(service)

@@ -107,6 +107,8 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     has_site_down: bool = False
     broken_site_ms: int = 0
     """For how long the service has answered a site's probe with an error, if that began with the deployment."""
+    has_wrong_page: bool = False
+    """Whether that error has status 200, so that successes in the access log do not contradict it."""
 
 
 class _RouteTest(NamedTuple):
@@ -387,7 +389,9 @@ def _harm(
         return Reason.ERRORS
     if own.effects and age_ms >= FAILING_START_MS and not _is_late(tests):
         return Reason.NEW_FINDING
-    has_broken_quiet_site = own.broken_site_ms >= ERRORS_LAST_MS and served.requests < MIN_REQUESTS
+    has_broken_quiet_site = own.broken_site_ms >= ERRORS_LAST_MS and (
+        own.has_wrong_page or served.requests < MIN_REQUESTS
+    )
     if own.failing_checks_ms >= FAILING_START_MS or (has_broken_quiet_site and not _is_late(tests)):
         return Reason.FAILED_CHECKS
     if not ready_ms:

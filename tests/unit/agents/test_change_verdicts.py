@@ -735,3 +735,18 @@ def test_an_undo_needs_approval_if_only_an_unusual_page_shows_the_outage(usual_s
     site.run_until(lambda: undos(site), 90)
     plans = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
     assert {bool(it.approval_reasons) for it in plans} == {bool(usual_size)}
+
+
+@pytest.mark.parametrize(
+    ("named", "changed", "is_blamed"), [(PROXY, WEB, True), (WEB, PROXY, False)]
+)
+def test_successes_in_the_log_do_not_excuse_a_wrong_page_behind_a_cache(named, changed, is_blamed):
+    site = DeployedSite()
+    for window in site.windows:
+        window.checks.definitions = {**window.checks.definitions, SITE_DOWN.id: SITE_DOWN}
+    site.deploy(service=changed, kind=ChangeKind.ENVIRONMENT)
+    site.find(SITE_DOWN, named, value=200, limit=9_000, site="shop.test", affected=(WEB,))
+    site.run(40, step_s=2)
+    verdicts = {it.verdict for it in site.submitted if isinstance(it, ChangeJudged)}
+    assert (ChangeVerdict.UNHEALTHY in verdicts) is is_blamed
+    assert all(it.plan.approval_reasons for it in site.submitted if isinstance(it, PlanProposed))
