@@ -1,6 +1,6 @@
 """Relates the findings of direct checks to open incidents. No I/O."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now, Stopwatch
@@ -97,7 +97,10 @@ class IncidentFindings:
             self._own[incident.key] = {
                 digest: it
                 for digest, it in uncleared.items()
-                if it.is_critical and (digest in known or self._belongs(it, incident))
+                if it.is_critical
+                and (
+                    digest in known or _continues(it, known.values()) or self._belongs(it, incident)
+                )
             }
             self._release_other_traffic(incident)
             self._release_other_sites(incident)
@@ -366,3 +369,15 @@ class IncidentFindings:
             and not causes_of(incident).isdisjoint(possible_origins(finding, manifest))
         )
         return is_effect or fits(finding, outage, manifest)
+
+
+def _continues(finding: TrackedFinding, known: Iterable[TrackedFinding]) -> bool:
+    """Check whether a site's outage is a ``known`` one, for which a new map names another service."""
+
+    def is_same(other: TrackedFinding) -> bool:
+        if not other.is_site_outage:
+            return other.is_traffic and abs(finding.onset_ms - other.onset_ms) <= INTERVAL_MS
+        mine, theirs = finding.recorded, other.recorded
+        return (mine.since_ms, mine.value) == (theirs.since_ms, theirs.value)
+
+    return finding.is_site_outage and any(is_same(it) for it in known if it.site == finding.site)
