@@ -100,7 +100,9 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
         is_critical=finding.severity is FindingSeverity.CRITICAL,
         value=finding.value,
         since_ms=finding.since_ms,
-        site=_line(finding.site),
+        site=_line(
+            finding.site or (finding.cause_sites[0] if len(finding.cause_sites) == 1 else "")
+        ),
         chain=tuple(map(_line, finding.chain[:MAX_DETAILS])),
     )
 

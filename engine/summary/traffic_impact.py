@@ -33,18 +33,21 @@ Periods = tuple[tuple[int, int], ...]
 
 
 def current_traffic_impact(
-    steps: Iterable[RequestStep], services: Collection[str], before: UserImpact | None
+    steps: Iterable[RequestStep],
+    services: Collection[str],
+    before: UserImpact | None,
+    since_ms: int = 0,
 ) -> UserImpact | None:
     """Return the error rate of the users' requests to ``services``, as a share of all their requests.
 
     It is computed from the recent requests and the previous result. Return None if too few requests
-    have failed so far.
+    have failed so far. ``steps`` may lack the failures before ``since_ms``.
     """
     entering = [it for it in steps if it.is_entry]
     failing = [it for it in entering if it.failed and it.target in services]
     last_ms = max((it.at_ms for it in failing), default=0)
     newest_ms = max((it.at_ms for it in entering if it.target in services), default=0)
-    if newest_ms and newest_ms - last_ms >= RECOVERY_MS:
+    if newest_ms and newest_ms - max(last_ms, since_ms) >= RECOVERY_MS:
         if before is None:
             return None  # Any failures ended before the incident opened.
         return replace(before, well_since_ms=before.well_since_ms or last_ms or newest_ms)

@@ -334,9 +334,10 @@ def _with_real_traffic(
     now_ms: int,
 ) -> UserImpact:
     """Return an open incident's user impact according to access logs or, failing that, to probes."""
-    steps = window.checks.requests.since(max(now_ms - WINDOW_MS, min(now_ms, feelings.closed_ms)))
+    closed_ms = min(now_ms, feelings.closed_ms)
+    steps = window.checks.requests.since(max(now_ms - WINDOW_MS, closed_ms))
     services = _own_services(incident, council)
-    real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key))
+    real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key), closed_ms)
     if real is None:
         return probed
     feelings.traffic[incident.key] = real

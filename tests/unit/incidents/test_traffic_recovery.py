@@ -1,0 +1,18 @@
+"""One success after another incident has closed is no recovery."""
+
+import pytest
+
+from engine.checks.model import RequestTotals
+from engine.summary.model import UserImpact
+from engine.summary.traffic_impact import RECOVERY_MS, current_traffic_impact
+from engine.telemetry.request_counts import RequestCounts
+
+
+@pytest.mark.parametrize(("served_for_ms", "is_well"), [(2_000, False), (RECOVERY_MS, True)])
+def test_a_recovery_needs_successes_for_the_whole_period(served_for_ms, is_well):
+    counts, closed_ms = RequestCounts(), 1_000_000
+    for requests, at_ms in ((10, closed_ms), (11, closed_ms + served_for_ms)):
+        counts.add("", [RequestTotals(service="proxy", requests=requests, failed=4)], at_ms)
+    before = UserImpact(permille=300)
+    impact = current_traffic_impact(counts.since(closed_ms), ["proxy"], before, closed_ms)
+    assert bool(impact.well_since_ms) is is_well
