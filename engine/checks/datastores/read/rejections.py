@@ -80,7 +80,8 @@ class RejectedLogins:
             return None
         is_spent = self._locks_accounts and sum(it.count for it in records) >= MAX_COUNTED_FAILURES
         wait_ms = min(RETRY_DENIED_MS * 2 ** min(own.count - 1, 8), MAX_RETRY_DENIED_MS)
-        return own if is_spent or 0 <= now_ms - own.at_ms < wait_ms else None
+        # ``now_ms`` is the start of a reader's run, which may precede another reader's rejection.
+        return own if is_spent or abs(now_ms - own.at_ms) < wait_ms else None
 
     def add(self, attempt: Attempt, now_ms: int, reason: str) -> None:
         """Record that the store has rejected ``attempt``."""

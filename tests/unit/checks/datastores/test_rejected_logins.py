@@ -141,3 +141,10 @@ def test_the_script_that_an_earlier_version_left_does_not_disable_its_account(tm
     (tmp_path / "db.setup").touch()
     store.log_in()
     assert store.logins == 1
+
+
+def test_a_reader_that_began_its_run_earlier_does_not_repeat_a_rejected_login(tmp_path):
+    store = RejectingStore(StoreType.MYSQL, tmp_path)
+    store.log_in(at_s=10)
+    store.log_in(at_s=9)
+    assert store.logins == 1
