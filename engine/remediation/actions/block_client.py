@@ -28,8 +28,8 @@ class BlockClientHandler(ActionHandler[GenericAction]):
     """Blocks the client that this machine's own checks name. A plan has only the address's digest."""
 
     timeout_s = 60.0
-    settle_s = 45.0
-    """The requests that the web server has already accepted still appear in its log."""
+    settle_s = 90.0
+    """Accepted requests still appear in the log, in nginx by default for 60 s, and may look new."""
 
     def __init__(
         self,

@@ -154,6 +154,30 @@ def test_a_block_succeeds_only_if_new_requests_leave_the_log(
     assert bool(result) is bool(failure)
 
 
+def test_a_block_outlasts_a_backlog_in_a_log_without_durations(firewall, monkeypatch):
+    """nginx logs the waiting requests of a blocked client until its timeout of 60 s has ended them."""
+    stream, elapsed_s = AccessLogStream("proxy", "logs"), 0
+    collector = TrafficCollector(TrafficConfig(), TrafficInputs([stream]))
+    line = f'{CLIENT} - - [15/Jan/2027:08:00:00 +0000] "GET / HTTP/1.1" 504 9 "-" "flood"'
+
+    def read():
+        nonlocal elapsed_s
+        stream.feed([line.encode()] * 20 * (elapsed_s <= 60))
+        elapsed_s += int(block_client.WATCH_S)
+        now_ms, proxy = 1_000 * (1_800_000_000 + elapsed_s), ServiceTarget(name="proxy")
+        collector.collect(CheckContext(now_ms=now_ms, services=(proxy,)))
+
+    read()
+    asyncio.run(firewall.block(BLOCK, 900))
+    handler = handler_for(firewall, None, log=collector.count_client)
+
+    failure = verify_during(monkeypatch, handler, read)
+    assert "still arrive" in failure
+    while failure and elapsed_s < handler.settle_s:
+        failure = verify_during(monkeypatch, handler, read)
+    assert failure == ""
+
+
 def test_the_kernel_ends_a_block(firewall):
     asyncio.run(firewall.block(replace(BLOCK, address="2001:db8::7"), 900))
     asyncio.run(firewall.block(BLOCK, 1))
