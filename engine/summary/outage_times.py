@@ -14,6 +14,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.diagnosis.scope import moved_findings
 from engine.summary.findings import ledger_findings
 from engine.summary.traffic_impact import MIN_OUTAGE_PERMILLE, MeasuredTraffic, Periods
+from engine.telemetry.check_results import TRAFFIC_PREFIX
 
 MAX_PERIODS = 32
 """A further outage of a flapping site extends the last period."""
@@ -42,6 +43,14 @@ def follow_site_outages(
     if len(periods) >= MAX_PERIODS:
         return (*periods[:-1], (since_ms, 0))
     return (*periods, (max(end_ms, min(at_ms, *onsets_ms)), 0))
+
+
+def has_failing_visits(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> bool:
+    """Check whether an access log has a critical finding for the open ``incident``."""
+    return any(
+        it.check.startswith(TRAFFIC_PREFIX) and it.severity == FindingSeverity.CRITICAL
+        for it in ledger_findings(incident, machine)
+    )
 
 
 def shifted(periods: Periods, step_ms: int) -> Periods:
@@ -80,6 +89,8 @@ class MeasuredFailures(NamedTuple):
     is_shared: bool = False
     """Whether another incident may have made that probe fail."""
     traffic: MeasuredTraffic | None = None
+    had_failing_visits: bool = False
+    """Whether a log had a finding, so that even a small share of failures is no background."""
 
     def served_ms(self, not_before_ms: int, closed_ms: int, f: int) -> int:
         """Return when users were served again, or 0 if nothing shows that this preceded the closure.
@@ -89,7 +100,7 @@ class MeasuredFailures(NamedTuple):
         """
         # The last failure in a log does not show that the next request would have succeeded.
         is_proven = bool(self.sites or (self.probed and not self.is_shared))
-        min_permille = MIN_OUTAGE_PERMILLE if is_proven else 0
+        min_permille = MIN_OUTAGE_PERMILLE if is_proven and not self.had_failing_visits else 0
         logged = self.traffic.outage(closed_ms, f, min_permille) if self.traffic else ()
         ends_ms = [end_ms or closed_ms for _, end_ms in (*self.sites, *self.probed, *logged)]
         served_ms = max([not_before_ms, *ends_ms])

@@ -108,6 +108,11 @@ class IncidentCollector:
             council, after=after, most=MAX_CONCURRENT_INCIDENTS, is_dated=True
         )
 
+    @property
+    def had_failing_visits(self) -> bool:
+        """Whether an access log has had a critical finding for the incident."""
+        return self.key in self._story.with_failing_visits
+
     def ordered(
         self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
     ) -> None:

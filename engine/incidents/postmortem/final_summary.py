@@ -35,7 +35,11 @@ def build_final_summary(
     changes = gathered.beside.what_changed
     closed_ms, acted_ms = gathered.closed_ms, max(gathered.opened_ms, gathered.acted_ms)
     failures = MeasuredFailures(
-        felt.site_outages, felt.bad, bool(felt.shared_with), gathered.traffic
+        felt.site_outages,
+        felt.bad,
+        bool(felt.shared_with),
+        gathered.traffic,
+        gathered.had_failing_visits,
     )
     served_ms = failures.served_ms(acted_ms, closed_ms, gathered.council.genesis.f)
     around = SummaryContext(

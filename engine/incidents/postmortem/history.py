@@ -160,7 +160,11 @@ class IncidentHistory:
         found = self._index.incident(row.key)
         probed = failures_during(found.row, slo_failures, self._fold.manifest.objective.hold_ms)
         failures = MeasuredFailures(
-            found.site_outages, probed or self.probes(row.key).bad, is_shared, found.traffic
+            found.site_outages,
+            probed or self.probes(row.key).bad,
+            is_shared,
+            found.traffic,
+            found.had_failing_visits,
         )
         acted_ms = max(found.row.opened_ms, found.acted_ms)
         served_ms = failures.served_ms(acted_ms, row.closed_ms, self._fold.genesis.f)

@@ -26,10 +26,10 @@ from engine.incidents.postmortem.impact import ProbeStateChange, record_probe_re
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import IncidentListBuilder
 from engine.stream.past_incidents import PastIncident
-from engine.summary.outage_times import follow_site_outages, shifted
+from engine.summary.outage_times import follow_site_outages, has_failing_visits, shifted
 from engine.summary.traffic_impact import MAX_SERVICES_PER_AGENT, MeasuredTraffic, Periods
 
-CACHE_VERSION = 13
+CACHE_VERSION = 14
 """Version of the cache format. Increase it when the meaning of the rows changes."""
 SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""
@@ -71,6 +71,7 @@ class IndexedIncident(msgspec.Struct):
     probes: dict[str, tuple[ProbeRun, ...]] = {}
     """The probe results of each agent."""
     site_outages: Periods = ()
+    had_failing_visits: bool = False
     acted_ms: int = 0
     """When the last fix was executed."""
     counts: dict[str, tuple[ImpactMeasured, ...]] = {}
@@ -173,6 +174,7 @@ class IncidentIndex:
         for it in machine.open_incidents:
             if (found := self._incidents.get(it.key)) is not None:
                 found.site_outages = follow_site_outages(found.site_outages, it, machine, at_ms)
+                found.had_failing_visits |= has_failing_visits(it, machine)
                 listing.changed.add(it.key)
 
     def _step_clock(self, listing: IncidentListBuilder, number: int, step_ms: int) -> None:

@@ -120,7 +120,10 @@ def closed_incident_summary(
     )
     if feelings is not None:
         failures = MeasuredFailures(
-            failures.sites, *feelings.failed_probes(key), feelings.measured.get(key)
+            failures.sites,
+            *feelings.failed_probes(key),
+            feelings.measured.get(key),
+            timelines is not None and key in timelines.with_failing_visits,
         )
     acted_ms = max([opened_ms, *(it.at_ms for it in timeline if it.kind == "acted")])
     seen = SummaryContext(

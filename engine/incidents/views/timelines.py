@@ -53,7 +53,7 @@ from engine.remediation.resources.bindings import Binding
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
-from engine.summary.outage_times import follow_site_outages, shifted
+from engine.summary.outage_times import follow_site_outages, has_failing_visits, shifted
 from engine.summary.traffic_impact import Periods  # noqa: TC001
 
 MAX_ENTRIES = 200
@@ -143,6 +143,8 @@ class IncidentTimelines:
         self.closed_ms: dict[IncidentKey, int] = {}
         self.site_outages: dict[IncidentKey, Periods] = {}
         """When a site of each incident was down. A snapshot does not have these times."""
+        self.with_failing_visits: set[IncidentKey] = set()
+        """The incidents for which an access log has had a critical finding."""
         self.news: deque[LaneEvent] = deque(maxlen=MAX_PENDING_EVENTS)
         """The timeline entries and batches that the stream has not yet taken, in order of arrival."""
         self.certificates: dict[IncidentKey, Digest] = {}
@@ -172,6 +174,8 @@ class IncidentTimelines:
         for it in (it for it in self._council.open_incidents if it.key in self._timelines):
             before = self.site_outages.get(it.key, ())
             self.site_outages[it.key] = follow_site_outages(before, it, self._council, received_ms)
+            if it.key not in self.with_failing_visits and has_failing_visits(it, self._council):
+                self.with_failing_visits.add(it.key)
 
     def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
         """Return an incident's timeline, oldest entry first."""
@@ -345,6 +349,7 @@ class IncidentTimelines:
         del self._timelines[key]
         for times in (self.opened_ms, self.closed_ms, self.site_outages):
             times.pop(key, None)
+        self.with_failing_visits.discard(key)
         self.certificates.pop(key, None)
         for digest in [digest for digest, its in self._by_certificate.items() if its == key]:
             del self._by_certificate[digest]

@@ -106,3 +106,21 @@ def test_every_duration_ends_when_users_are_served_again(site: RecordedSite, sta
     assert durations == pytest.approx([OUTAGE_S * 1_000] * 4, abs=7_000)
     assert duration_label(row) == format_time_span(durations[0])
     assert f"after {format_time_span(summary.lasted_ms)}" in describe_response(summary)
+
+
+def test_a_rare_route_that_fails_for_longer_than_the_site_extends_the_outage(
+    site: RecordedSite,
+) -> None:
+    site.requests_per_s, site.failing_per_s = 100, 1
+    site.take_down(502)
+    site.find(ROUTE_ERRORS, WEB)
+    site.run(30, step_s=3)
+    del site.findings["site.down"]
+    site.run(210, step_s=6)
+    site.heal()
+    site.run(30, step_s=3)
+    history, summary = site.history(), site.notified_summary()
+    [row], postmortem = history.all(), history.postmortem(summary.incident)
+    durations = (row.ended_ms - row.opened_ms, postmortem.times.total_ms, summary.lasted_ms)
+
+    assert durations == pytest.approx([240_000] * 3, abs=10_000)
