@@ -3,7 +3,7 @@
 import shlex
 import threading
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -159,7 +159,7 @@ class WalkCollector(Collector):
             self._turn.release()
 
     def _result_of(
-        self, walks: Iterable[Walk], system_map: SystemMap, now_ms: int
+        self, walks: Sequence[Walk], system_map: SystemMap, now_ms: int
     ) -> CollectorResult:
         down = [it for it in walks if it.state is Availability.DOWN]
         chains = [_chain(it, system_map) for it in down]
@@ -173,7 +173,10 @@ class WalkCollector(Collector):
         missed = {it.identity: it for it in self._result.findings if it.identity not in found}
         kept = {key: it for key, it in missed.items() if down and key not in self._missed}
         self._missed = set(kept)
-        findings = (*found.values(), *kept.values())
+        findings = tuple((found | kept).values())
+        if any(it.is_site and it.state is Availability.UNKNOWN and not it.steps for it in walks):
+            # A site that is down and was not walked may have any of these causes.
+            findings = tuple(replace(it, cause_sites=()) for it in findings)
         shared = {site: it.cause_sites for it in findings for site in it.cause_sites}
         chains = [replace(it, cause_sites=shared.get(it.site, ())) for it in chains]
         return CollectorResult(findings, chains=tuple(chains), walked_ms=now_ms)
