@@ -170,7 +170,12 @@ class WalkCollector(Collector):
             sites = tuple(dict.fromkeys((*first.cause_sites, *it.cause_sites)))
             found[it.identity] = replace(first, affected=affected, cause_sites=sites)
         # One walk may miss a cause, because the line that leads to it was logged late.
-        missed = {it.identity: it for it in self._result.findings if it.identity not in found}
+        unexplained = {it.target for it in down if not (it.cause and it.cause.is_confirmed)}
+        missed = {
+            it.identity: it
+            for it in self._result.findings
+            if it.identity not in found or not unexplained.isdisjoint(it.cause_sites)
+        }
         kept = {key: it for key, it in missed.items() if down and key not in self._missed}
         self._missed = set(kept)
         findings = tuple((found | kept).values())

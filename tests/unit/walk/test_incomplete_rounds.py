@@ -41,3 +41,9 @@ def test_a_cause_is_limited_to_no_sites_if_one_that_is_down_was_not_walked(sites
 
     assert sites_after(walked(SHOP), skipped) == ()
     assert sites_after(walked(SHOP), walked(WIKI, None)) == (SHOP,)
+
+
+def test_a_site_keeps_a_shared_cause_that_one_of_its_walks_has_missed(sites_after):
+    assert sites_after(walked(SHOP), walked(WIKI)) == SITES
+    assert sites_after(walked(SHOP), walked(WIKI, None)) == SITES
+    assert sites_after(walked(SHOP), walked(WIKI, None)) == (SHOP,)
