@@ -31,7 +31,7 @@ from engine.walk.errors import (
 from engine.walk.mentions import MentionTests
 from engine.walk.model import Cause, Denial, Step, StepResult, System, WalkedService, not_checked
 from engine.walk.paths import path_cause, with_repair
-from engine.walk.relevance import connection_error, rival_of
+from engine.walk.relevance import connection_error, rival_of, stopped_store
 from engine.walk.starts import MAX_ERRORS, StartTests
 from engine.walk.suspects import newest_changes, suspected, unproven_cause
 
@@ -126,6 +126,8 @@ class Inquiry:
             return
         if tests_calls:
             yield self._unreachable_dependency(service, own)
+            stores = (stopped_store(it, self._services) for it in own)
+            yield from (suspected(self.ask(it)) for it in stores if it)
         for cause in service.known_causes[:1]:
             self.steps.append(Step(f"{name}: {cause.check}", StepResult.FAILED))
             yield replace(cause, check="")

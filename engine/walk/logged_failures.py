@@ -1,6 +1,5 @@
 """Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
 
-import errno
 import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,6 +19,7 @@ from engine.walk.model import (
     System,
     WalkedService,
 )
+from engine.walk.relevance import stopped_store
 from engine.walk.suspects import nearby_changes, suspected, unproven_cause
 
 RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
@@ -32,7 +32,6 @@ _ABSENT_CODE = re.compile(
 _CODE_FILE = re.compile(r"\.(?:php|inc|pyc?|rb|erb|[cm]?js|ts|so|twig|tpl|html)$")
 _QUOTED = re.compile(r"""["']|[a-z]Error: """)
 """What follows may be a visitor's text, which another error repeats."""
-_CONNECTION = re.compile(r"(?i)connect|sock|sql|\bdb\b|database")
 _SERVER_NAME = re.compile(r", server: ([^\s,]+), request: ")
 
 
@@ -65,7 +64,7 @@ def logged_failure(
                 continue
             verb = "keeps logging" if is_repeated else "logs"
             step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
-            if not is_unloadable and (store := _stopped_store(error, services)):
+            if not is_unloadable and (store := stopped_store(error, services)):
                 inquiry.steps.append(step)
                 cause = suspected(inquiry.ask(store))
                 return LoggedFailure(cause, is_outage=True) if cause is not None else None
@@ -129,10 +128,3 @@ def _has_recurred(
     started_s = RECENT_S if service.directories else system.uptime_s(service.name)
     since = _errors(lines, min(RECENT_S, started_s, changed_s + TIMESTAMP_SLACK_S))
     return any(it.key == error.key for it, _ in since)
-
-
-def _stopped_store(error: LoggedError, services: Mapping[str, WalkedService]) -> str:
-    """Return a data store that is not running, if a connection has failed and no address is logged."""
-    stores = [it.name for it in services.values() if it.is_store and not it.is_running]
-    is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
-    return "".join(stores[:1]) if is_unconnected and _CONNECTION.search(error.line) else ""

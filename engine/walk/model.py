@@ -45,6 +45,10 @@ def not_checked(name: str, reason: str) -> Step:
     return Step(name, StepResult.UNKNOWN, f"not checked, because {reason}")
 
 
+LOG_SLACK_S = 3.0
+"""An error may be logged this long before the time of its request."""
+
+
 class Cause(msgspec.Struct, frozen=True):
     """Why a walk ends where it does."""
 

@@ -3,7 +3,7 @@
 import errno
 import posixpath
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
@@ -15,10 +15,12 @@ from engine.walk.errors import (
     names_address,
     severe_errors,
 )
+from engine.walk.model import WalkedService
 
 MIN_SHARED_WORDS, MIN_LATER_LINES = 0.75, 3
 _CHAINED = re.compile(r"During handling of|The above exception|Caused by: |\[cause\]")
 _NO_PROGRESS = re.compile(r"\s|$|[\]})#]|\S+\.service: |Failed to start |Stopp|Node\.js v")
+_CONNECTION = re.compile(r"(?i)connect|sock|sql|\bdb\b|database")
 _CONNECTION_ERRORS = {
     # A database's "permission denied for table" comes over a working connection.
     errno.EACCES: r"permission denied(?! (?:for|to) )|EACCES|EPERM|operation not permitted",
@@ -95,3 +97,10 @@ def connection_error(lines: Iterable[str], address: Address) -> LoggedError | No
             if error is not None and not error.is_visitors and (number := next(numbers, 0)):
                 return error._replace(number=number)
     return None
+
+
+def stopped_store(error: LoggedError, services: Mapping[str, WalkedService]) -> str:
+    """Return a data store that is not running, if a connection has failed and no address is logged."""
+    stores = [it.name for it in services.values() if it.is_store and not it.is_running]
+    is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
+    return "".join(stores[:1]) if is_unconnected and _CONNECTION.search(error.line) else ""

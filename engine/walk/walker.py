@@ -1,12 +1,8 @@
 """Requests a page, and follows it or the visitors' failed requests to the last failing hop. No I/O."""
 
 import errno
-import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec.structs import replace
-
-from engine.checks.model import CheckedObject
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.formats import ABANDONED
@@ -15,10 +11,12 @@ from engine.topology.health import Availability
 from engine.topology.model import Site
 from engine.topology.routing import route_for
 from engine.walk.addresses import WEB_PORTS, is_local
-from engine.walk.errors import decisive_error, quoted
+from engine.walk.errors import decisive_error
 from engine.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
 from engine.walk.logged_failures import logged_failure
+from engine.walk.logins import login_failure
 from engine.walk.model import (
+    LOG_SLACK_S,
     Cause,
     FailedVisits,
     FirewallTest,
@@ -34,17 +32,9 @@ from engine.walk.suspects import (
     redirect_loop,
     suspected,
     unfinished_index,
-    unproven_cause,
 )
 
 _GATEWAY_ERRORS, _TIMEOUTS = (502, 503, 504), (0, ABANDONED, 504)
-_NGINX_OPEN = re.compile(
-    r'open\(\) "(?P<file>[^"]+)" failed \([^)]+\), client: [^,]+, '
-    r'server: (?P<server>[^,]*), request: "\w+ (?P<path>[^ ?]+)'
-)
-_APACHE_OPEN = re.compile(r"AH\d+: Could not open (?:password|group) file")
-LOG_SLACK_S = 3.0
-"""An error may be logged this long before the time of its request."""
 
 
 def walk_site(
@@ -318,8 +308,8 @@ def _follow_others(
     is_outage = visits is not None and visits.is_outage
     if visits is not None and is_outage:
         inquiry.steps.append(Step("visitors", StepResult.FAILED, _described(visits)))
-    if visits is not None and (cause := _login_failure(site, visits, inquiry, services, system)):
-        return replace(cause, route=visits.route)
+    if cause := login_failure(site, visits, inquiry, services, system):
+        return cause
     if visits is not None and is_outage:
         path = visits.route.partition(" ")[2]
         routes = (it for it in site.routes if it.upstreams and path.startswith(it.path.rstrip("/")))
@@ -340,42 +330,6 @@ def _follow_others(
     # The proxy's own problem may concern any of its sites, and has its own walk.
     cause = _best(causes)
     return cause or (inquiry.ask(site.proxy, directory, tests_calls=False) if is_outage else None)
-
-
-def _login_failure(
-    site: Site,
-    visits: FailedVisits,
-    inquiry: Inquiry,
-    services: Mapping[str, WalkedService],
-    system: System,
-) -> Cause | None:
-    """Test a file that the proxy could not open for a login. Such a visit reaches no backend."""
-    route = route_for(site.routes, visits.route.partition(" ")[2])
-    if not (route and route.needs_login and visits.status == 500 and site.proxy in services):
-        return None
-
-    def is_own(line: str) -> bool:
-        if found := _NGINX_OPEN.search(line):
-            is_site = found["server"] in site.host_names or not site.host_names
-            is_page = route.directory and found["file"].startswith(route.directory)
-            return is_site and not is_page and route_for(site.routes, found["path"]) == route
-        return visits.is_outage and bool(_APACHE_OPEN.search(line))
-
-    recent = (
-        it for it in system.recent_lines(site.proxy) if it.age_s <= visits.age_s + LOG_SLACK_S
-    )
-    error = decisive_error([it.text for it in recent if is_own(it.text)])
-    if error is None or error.is_visitors or not error.paths:
-        return None
-    proxy, path = site.proxy, error.paths[0]
-    test = system.test_path(proxy, path, writes=False)
-    if not (visits.is_outage or (test and test.problem)):
-        return None
-    inquiry.steps.append(Step(f"{proxy} logged", StepResult.FAILED, quoted(error)))
-    if test is not None and test.problem is None:
-        summary = f"{proxy} could not open {path}, but its user can read that file now."
-        return Cause(False, CheckedObject("path", path), summary, services=(proxy,))
-    return inquiry.mentions.paths(proxy, error) or unproven_cause(services[proxy], error, system)
 
 
 def _best(causes: Sequence[Cause | None]) -> Cause | None:

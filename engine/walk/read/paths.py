@@ -106,4 +106,5 @@ def attributes_of(status: os.stat_result) -> str:
     """Return a file's owner, mode and time of the last change."""
     owner = f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
     age = time_ago(time.time() - status.st_ctime)
-    return f"{owner}, {stat.S_IMODE(status.st_mode):04o}, changed {age}"
+    mode = "a link" if stat.S_ISLNK(status.st_mode) else f"{stat.S_IMODE(status.st_mode):04o}"
+    return f"{owner}, {mode}, changed {age}"

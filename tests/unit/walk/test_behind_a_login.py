@@ -85,3 +85,12 @@ def test_a_site_is_down_if_only_the_probe_reaches_the_backend_behind_its_login(h
     assert walk.summary == "a.test is down (proxy cannot reach the backend behind its login)"
     assert walk.cause.is_confirmed
     assert walk.cause.object.name == str(host.directory / "run")
+
+
+@pytest.mark.parametrize(("server", "is_down"), [("a.test", True), ("b.test", False)])
+def test_the_error_log_shows_failed_logins_that_a_shared_access_log_hides(host, server, is_down):
+    (users := host.directory / "users").touch(0o600)
+    host.log.write_text(NGINX.format(users).replace("a.test", server) + "\n")
+    walk = walked(host, 0, needs_login=True)
+    assert (walk.state is Availability.DOWN) is is_down
+    assert (walk.cause and walk.cause.route) == ("GET /" if is_down else None)

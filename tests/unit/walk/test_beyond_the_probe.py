@@ -426,3 +426,13 @@ def test_a_connection_error_leads_to_the_dependency_on_another_machine(
 
     assert walk.cause.summary.startswith(f"app cannot connect to cache:{port}") is is_blamed
     assert (f"127.0.0.1:{port}" in [it.address for it in walk.steps]) is is_blamed
+
+
+def test_a_failing_request_leads_to_a_stopped_store_that_its_error_does_not_name(host):
+    services = {
+        "app": WalkedService(name="app", pids=(host.pid,)),
+        "db": WalkedService(name="db", is_store=True, is_running=False, was_stopped=True),
+    }
+    lines = {"app": ["DB Error: SQLSTATE[HY000] [2002] No such file or directory"]}
+    cause = Inquiry(services, LocalSystem(services, 60), Symptom(True, lines=lines)).ask("app")
+    assert (cause.is_confirmed, cause.object.name) == (False, "db")

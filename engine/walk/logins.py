@@ -1,0 +1,79 @@
+"""Tests the files that a proxy could not open for a login. Such a visit reaches no backend. No I/O."""
+
+import re
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject
+from engine.checks.traffic.routes import RouteTable
+from engine.topology.model import Site
+from engine.topology.routing import route_for
+from engine.walk.errors import decisive_error, quoted
+from engine.walk.inquiry import Inquiry
+from engine.walk.model import (
+    LOG_SLACK_S,
+    Cause,
+    FailedVisits,
+    Step,
+    StepResult,
+    System,
+    WalkedService,
+)
+from engine.walk.suspects import unproven_cause
+
+RECENT_S = 120.0
+_NGINX_OPEN = re.compile(
+    r'open\(\) "(?P<file>[^"]+)" failed \([^)]+\), client: [^,]+, '
+    r'server: (?P<server>[^,]*), request: "(?P<method>\w+) (?P<path>[^ ?]+)'
+)
+_APACHE_OPEN = re.compile(r"AH\d+: Could not open (?:password|group) file")
+
+
+def login_failure(
+    site: Site,
+    visits: FailedVisits | None,
+    inquiry: Inquiry,
+    services: Mapping[str, WalkedService],
+    system: System,
+) -> Cause | None:
+    """Return the file for which the logins to ``site`` fail.
+
+    nginx's error names the site, so it counts even if an access log that several sites share shows nothing.
+    """
+    if site.proxy not in services or not any(it.needs_login for it in site.routes):
+        return None
+    route = route_for(site.routes, visits.route.partition(" ")[2]) if visits else None
+    outage = visits if visits and visits.is_outage and visits.status == 500 else None
+    outage = outage if route and route.needs_login else None
+    span_s = outage.age_s + LOG_SLACK_S if outage else RECENT_S
+    recent = [it.text for it in system.recent_lines(site.proxy) if it.age_s <= span_s]
+    routes = {it: name for it in recent if (name := _failed_route(site, it))}
+    routes |= {it: outage.route for it in recent if outage and _APACHE_OPEN.search(it)}
+    error = decisive_error(list(routes))
+    if error is None or error.is_visitors or not error.paths:
+        return None
+    proxy, path = site.proxy, error.paths[0]
+    test = system.test_path(proxy, path, writes=False)
+    if not (outage or (test and test.problem)):
+        return None
+    inquiry.steps.append(Step(f"{proxy} logged", StepResult.FAILED, quoted(error)))
+    if test is not None and test.problem is None:
+        summary = f"{proxy} could not open {path}, but its user can read that file now."
+        return Cause(False, CheckedObject("path", path), summary, services=(proxy,))
+    cause = inquiry.mentions.paths(proxy, error) or unproven_cause(services[proxy], error, system)
+    names = list(routes.values())
+    return cause and replace(cause, route=max(names, key=names.count))
+
+
+def _failed_route(site: Site, line: str) -> str:
+    """Return the route, as the access log names it, whose login has failed by one of nginx's errors."""
+    found = _NGINX_OPEN.search(line)
+    if found is None or (site.host_names and found["server"] not in site.host_names):
+        return ""
+    route = route_for(site.routes, found["path"])
+    if route is None or not route.needs_login:
+        return ""
+    # A missing page gives the same error.
+    is_page = any(it.directory and found["file"].startswith(it.directory) for it in site.routes)
+    return "" if is_page else RouteTable().name_of(found["method"], found["path"])
