@@ -211,7 +211,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             logins = self.account_logins() + self.administrator_logins()
         for login in logins:
             try:
-                if login.is_administrator or is_other_database:
+                is_anonymous = login.is_administrator and not login.user
+                if is_anonymous or login.is_consented or is_other_database:
                     return driver(self, login)
                 return self._log_in_to_account(driver, login)
             except StoreError as error:

@@ -12,7 +12,7 @@ import redis as driver
 
 from engine.changes.read.schemas import SchemaObserver
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.read.access import LoginRejectedError, StoreError, locate
+from engine.checks.datastores.read.access import Login, LoginRejectedError, StoreError, locate
 from engine.checks.datastores.read.credentials import StoredAccount, save_account
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.cli.monitoring_accounts import offer_accounts
@@ -104,9 +104,9 @@ class RejectingStore:
         config = DatastoreConfig(address="127.0.0.1:1")
         access = locate("db", self._kind, config, (), self._directory, at_s * 1000)
         with pytest.raises(StoreError, match="wrong password"):
-            access.connect(self._reject)
+            access.connect(self.reject)
 
-    def _reject(self, _access, _login):
+    def reject(self, _access, _login):
         self.logins += 1
         raise LoginRejectedError("wrong password")
 
@@ -147,4 +147,15 @@ def test_a_reader_that_began_its_run_earlier_does_not_repeat_a_rejected_login(tm
     store = RejectingStore(StoreType.MYSQL, tmp_path)
     store.log_in(at_s=10)
     store.log_in(at_s=9)
+    assert store.logins == 1
+
+
+def test_a_rejected_administrator_is_not_tried_again_by_the_next_run(tmp_path):
+    store = RejectingStore(StoreType.MYSQL, tmp_path)
+    for at_s in (0, 30, 60):
+        config = DatastoreConfig(address="127.0.0.1:1")
+        access = locate("db", StoreType.MYSQL, config, (), tmp_path, at_s * 1000)
+        root = Login(endpoint=access.endpoints[0], user="root", is_administrator=True)
+        with pytest.raises(StoreError, match="wrong password"):
+            access.connect(store.reject, [root])
     assert store.logins == 1
