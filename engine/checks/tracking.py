@@ -25,7 +25,7 @@ from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
 from engine.core.redaction import redact_output
-from engine.topology.health import ExternalHealth, SiteHealth
+from engine.topology.health import Availability, ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
 
 MAX_DETAILS = 12
@@ -152,7 +152,7 @@ class ReportBuilder:
             sockets=tuple(reading for it in working for reading in it.sockets),
             servers=tuple(server for it in working for server in it.servers),
             system_map=self.system_map,
-            sites=tuple(site for it in working for site in it.sites),
+            sites=tuple(_with_walks(site, findings) for it in working for site in it.sites),
             externals=tuple(external for it in working for external in it.externals),
             walked_ms=next((it.walked_ms for it in working if it.walked_ms is not None), None),
             paths=tuple(path for it in working for path in it.paths),
@@ -222,6 +222,15 @@ def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckF
         if finding.service in it.services:
             return replace(finding, chain=it.lines)
     return finding
+
+
+def _with_walks(site: SiteHealth, findings: Sequence[CheckFinding]) -> SiteHealth:
+    """Mark a site whose probe shows no outage, although a walk has reproduced its visitors' failure."""
+    is_marked = site.is_degraded or site.state is Availability.DOWN
+    if is_marked or not any(site.name in it.cause_sites for it in findings):
+        return site
+    detail = f"{site.detail}; a test behind it has failed"
+    return replace(site, detail=detail, availability_permille=None, is_degraded=True)
 
 
 def _combined(parts: Iterable[HostUsage]) -> HostUsage:

@@ -111,3 +111,12 @@ def test_an_agent_knows_by_its_own_clock_whether_a_walk_has_ended():
     results.add(CheckReport(at_ms=9_000, node="old-release"), 500_000, FLEET)
     assert results.awaiting_walk(497_000, 500_000) == set()
     assert results.awaiting_walk(499_000, 500_000) == {""}
+
+
+def test_a_site_whose_probe_passes_is_degraded_while_a_walk_finds_it_broken():
+    sites = tuple(SiteHealth(it, Availability.UP, "HTTP 200") for it in ("a.test", "b.test"))
+    denied = replace(SITE_DOWN, check="walk.permission", site="", cause_sites=("a.test",))
+    builder = ReportBuilder(str, lambda _: False)
+    builder.add(Probes())
+    builder.record(Probes(), CollectorResult((denied,), sites=sites), 1)
+    assert [it.is_degraded for it in builder.report(2).sites] == [True, False]
