@@ -115,6 +115,8 @@ __all__ = [
 TRAFFIC_CLEARS_MS = 60_000
 """Extra time for evidence from before a fix to expire, such as a finding from an access log."""
 RECENT_REQUESTS_MS = 5_000
+REPAIR_SHOWS_MS = 20_000
+"""The time within which probes and access logs show that a manual repair has worked."""
 RESUBMIT_INTERVAL_MS = 30_000
 _STANDING = "standing"
 MAX_TRACKED_INCIDENTS = 64
@@ -551,6 +553,16 @@ class AgentPlanner:
             for it in traffic
         )
 
+    def _may_be_repaired(self, incident: IncidentLifecycleState, waited_ms: int, now: Now) -> bool:
+        """Check whether the last plan became outdated because somebody has just repaired the fault."""
+        case, before = self._council.cases.get(incident.key), incident.attempts[-2:-1]
+        if not (case and case.renewed) or any(it.may_have_acted for it in before):
+            return False
+        return waited_ms < REPAIR_SHOWS_MS or (
+            waited_ms < REPAIR_SHOWS_MS + TRAFFIC_CLEARS_MS
+            and self._awaits_traffic_finding(incident, now)
+        )
+
     def _elapse(
         self, incident: IncidentLifecycleState, now: Now, *, needs_operator: bool
     ) -> Iterator[Operation]:
@@ -593,6 +605,8 @@ class AgentPlanner:
             may_wait = step is IncidentStep.PLAN and not needs_operator
             is_early = may_wait and waited_ms < after_ms + TRAFFIC_CLEARS_MS
             if is_early and self._endings.is_recovering(incident, entered_ms, now.unix_ms):
+                continue
+            if step is IncidentStep.PLAN and self._may_be_repaired(incident, waited_ms, now):
                 continue
             if self._once("elapsed", incident.key, str(attempt.number), str(step)):
                 yield StepTimedOut(incident.key, attempt.number, step)

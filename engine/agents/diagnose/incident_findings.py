@@ -103,7 +103,7 @@ class IncidentFindings:
                 )
             }
             self._release_other_traffic(incident)
-            self._release_other_sites(incident)
+            self._release_other_sites(incident, now_ms)
             self.expired[incident.key] = [
                 it
                 for digest, it in known.items()
@@ -129,11 +129,22 @@ class IncidentFindings:
             if signal_of(it, manifest) in released:
                 del own[it.digest]
 
-    def _release_other_sites(self, incident: IncidentLifecycleState) -> None:
+    def _release_other_sites(self, incident: IncidentLifecycleState, now_ms: int) -> None:
         """Give up the symptoms that walks have traced to another cause, even if they belonged before."""
         own, outage = self._own[incident.key], self._outages[incident.key]
         others = [own.pop(it.digest) for it in [*own.values()] if is_of_other_site(it, outage)]
         manifest = self._council.manifest
+        if not any(it.failed_sites or it.site for it in own.values() if it.is_traffic):
+            # The incident's own sites are back, so what still fails in a shared log is the other site.
+            critical = self._window.checks.critical(now_ms)
+            proxies = {
+                site.proxy
+                for it in critical
+                if it.is_cause and onset_fits(it, outage) and is_of_other_site(it, outage)
+                for site in filter(None, map(self._window.checks.sites.get, it.cause_sites))
+            }
+            unlocated = [it for it in own.values() if it.is_traffic and it.service in proxies]
+            others += [own.pop(it.digest) for it in unlocated]
         kept = {signal_of(it, manifest) for it in own.values() if it.is_site_outage}
         self._released[incident.key] |= {
             signal_of(it, manifest) for it in others if it.is_traffic
@@ -240,10 +251,10 @@ class IncidentFindings:
             )
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
         outage = Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
-        if leading := self._leading_symptoms(incident, now_ms):
-            sites = [it.cause_sites or {it.site} for it in leading]
+        leading = self._leading_symptoms(incident, now_ms)
+        if leading and all(it.cause_sites or it.site for it in leading):
             return outage._replace(
-                sites=frozenset[str]().union(*sites) if {""} not in sites else frozenset(),
+                sites=frozenset[str]().union(*(it.cause_sites or {it.site} for it in leading)),
                 is_reproduced=all(it.cause_sites for it in leading),
             )
         return outage._replace(sites=known.sites) if known is not None else outage

@@ -5,11 +5,12 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import DENIED_PATH, SITE_DOWN
+from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.summary.builder import build_summary
 from engine.summary.findings import failing_sites
 from tests.unit.agents import test_site_outages
-from tests.unit.agents.checked_site import CHECKS, DB, ERRORS, PROXY, WIKI
+from tests.unit.agents.checked_site import CHECKS, DB, ERRORS, PROXY, WEB, WIKI
 from tests.unit.agents.test_own_actions import stop
 from tests.unit.agents.test_site_outages import fail
 
@@ -87,9 +88,40 @@ def test_a_file_that_both_sites_need_is_one_incident(server):
     both = ("shop.test", "wiki.test")
     for name in both:
         break_site(server, name, None, *both)
-    server.find(DENIED_PATH, PROXY, affected=("web", WIKI), cause_sites=both, **WALKED)
+    server.find(DENIED_PATH, PROXY, affected=(WEB, WIKI), cause_sites=both, **WALKED)
     server.run(45, step_s=3)
 
     assert causes(server) == {PROXY: CauseStatus.CONFIRMED}
     [incident] = server.incidents
     assert failing_sites(build_summary(incident, server.council).findings) == sorted(both)
+
+
+def test_failures_that_outlast_a_site_belong_to_the_site_that_a_walk_found_broken(server):
+    break_database(server)
+    break_logins(server)
+    server.find(ERRORS, PROXY, value=1_000)
+    server.run(45, step_s=3)
+    server.restart(DB)
+    del server.findings["shop.test"]
+    server.run(90, step_s=3)
+
+    found = [(incident_cause(server.council, it).service, it.status) for it in server.incidents]
+    assert [(name, it.is_closed) for name, it in found] == [(DB, True), (PROXY, False)]
+
+
+@pytest.mark.parametrize("has_helped", [True, False])
+def test_a_manual_start_gets_time_to_show_its_effect(server, has_helped):
+    break_database(server)
+    server.run(45, step_s=3)
+    assert server.incidents[0].status is IncidentStatus.AWAITING_APPROVAL
+    server.restart(DB)
+    server.find(DENIED_PATH, DB, affected=(WEB,))  # Nothing fixes this, so it would be escalated.
+    statuses = set()
+    for second in range(0, 90, 2):
+        if second == 14 and has_helped:
+            server.heal()
+        server.run(2, step_s=2)
+        statuses.add(server.incidents[0].status)
+
+    assert server.incidents[0].status.is_closed is has_helped
+    assert (IncidentStatus.HANDED_OVER in statuses) is not has_helped
