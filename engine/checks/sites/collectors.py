@@ -68,6 +68,8 @@ RESULT_WAIT_S, TRACE_S = 0.3, 0.25
 TRACED_PROBES = 3
 """The connections of a site's backends are sampled during this many of its first probes."""
 LOGS_WAIT_S = 4.0
+UNLOADED_SHOWS_MS = 60_000
+"""The time within which the change log knows whether the proxy has loaded a new site."""
 MAX_FURTHER_PROXIES = 2
 
 Target = PageTarget | PortTarget
@@ -148,6 +150,8 @@ class SiteCollector(Collector):
         """For each probe, the state of its triggers when it was last sent."""
         self._traces: dict[str, int] = {}
         self._denied: set[str] = set()
+        self._added_ms: dict[str, int] = {}
+        """When each site joined the map, or 0 if it was on the first one."""
         self._started_ms = 0
 
     @cached_property
@@ -212,7 +216,9 @@ class SiteCollector(Collector):
 
     def _follow(self, context: CheckContext) -> None:
         """Take the targets from a new map, and forget those that have left it."""
+        added_ms = context.now_ms if self._map.hosts else 0
         self._map, memory = context.system_map, self._memory
+        self._added_ms = {it.name: self._added_ms.get(it.name, added_ms) for it in self._map.sites}
         self._pages, memory.visited = {}, {}
         for site in self._map.sites:
             visited = self._visited.get(site.name, {})
@@ -364,6 +370,8 @@ class SiteCollector(Collector):
                 common = self._common.get(target.site.name, ())
                 result = weighed((target, history), result, front, common)
                 target = target.after(result.hops)
+                if history.usual is None and self._may_be_unloaded(target.site, context):
+                    result = result._replace(shape=None)
                 is_static = target.route is not None and target.route.kind is RouteKind.FILES
                 if context.once and result.shape and history.usual is None and not is_static:
                     self.uncompared.add(target.site.name)
@@ -384,6 +392,12 @@ class SiteCollector(Collector):
                 or is_connection
                 or not target.has_no_backend,
             )
+
+    def _may_be_unloaded(self, site: Site, context: CheckContext) -> bool:
+        """Check whether the proxy's default site may still answer in place of a new one."""
+        added_ms, files = self._added_ms.get(site.name, 0), context.files_of(site.proxy)
+        is_recent = context.now_ms - added_ms < UNLOADED_SHOWS_MS
+        return bool(added_ms) and (is_recent or bool(files and files.unloaded))
 
     def _histories(self, site: Site) -> list[Page]:
         return [(it, self._memory.probes[it.key]) for it in self._pages[site]]
