@@ -14,6 +14,8 @@ MAX_LINE_BYTES = 1 << 16
 """Maximum line length, the same as asyncio's default."""
 SHUTDOWN_GRACE_S = 5.0
 """Time that connection handlers get to clean up at shutdown. Some must stop a subprocess."""
+ACCEPT_TURNS = 3
+"""The turns of the event loop between accepting a connection and calling its handler."""
 
 ConnectionHandler = Callable[
     [asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, None, None]
@@ -49,12 +51,26 @@ async def serve_socket(
     try:
         yield
     finally:
-        server.close()
         path.unlink(missing_ok=True)
-        for task in callers:
-            task.cancel()
+        try:
+            await _finish_accepting(server)
+        finally:
+            server.close()
+            for task in callers:
+                task.cancel()
         if callers:
             await asyncio.wait(callers, timeout=SHUTDOWN_GRACE_S)
+
+
+async def _finish_accepting(server: asyncio.Server) -> None:
+    """Accept no further client, and let the accepted ones reach their handler.
+
+    asyncio leaves a connection open if its server closes between the two steps.
+    """
+    for it in server.sockets:
+        asyncio.get_running_loop().remove_reader(it.fileno())
+    for _ in range(ACCEPT_TURNS):
+        await asyncio.sleep(0)
 
 
 async def call_socket(
