@@ -151,7 +151,7 @@ class SiteCollector(Collector):
         self._traces: dict[str, int] = {}
         self._denied: set[str] = set()
         self._added_ms: dict[str, int] = {}
-        """When each site joined the map, or 0 if it was on the first one."""
+        """When each site joined the map, or 0 if it was there at the start."""
         self._started_ms = 0
 
     @cached_property
@@ -216,7 +216,8 @@ class SiteCollector(Collector):
 
     def _follow(self, context: CheckContext) -> None:
         """Take the targets from a new map, and forget those that have left it."""
-        added_ms = context.now_ms if self._map.hosts else 0
+        has_started = 0 < self._started_ms <= context.now_ms - START_MS
+        added_ms = context.now_ms if has_started else 0
         self._map, memory = context.system_map, self._memory
         self._added_ms = {it.name: self._added_ms.get(it.name, added_ms) for it in self._map.sites}
         self._pages, memory.visited = {}, {}

@@ -11,14 +11,20 @@ from tests.unit.checks.sites.test_real_verdicts import reply, server  # noqa: F4
 
 
 @pytest.mark.parametrize(
-    ("waited_s", "unloaded", "state"),
-    [(0, (), "up"), (300, ("new.conf",), "up"), (300, (), "down")],
+    ("added_s", "waited_s", "unloaded", "state"),
+    [(60, 0, (), "up"), (60, 300, ("new.conf",), "up"), (60, 300, (), "down"), (5, 0, (), "down")],
 )
-def test_only_a_page_of_a_loaded_site_becomes_the_usual_one(server, waited_s, unloaded, state):  # noqa: F811
+def test_only_a_page_of_a_loaded_site_becomes_the_usual_one(
+    server,  # noqa: F811
+    added_s,
+    waited_s,
+    unloaded,
+    state,
+):
     server.start().until("up")
     probes, now_ms = SiteCollector(probe_timeout_s=60), server.now_ms
     context = CheckContext(
-        now_ms=now_ms,
+        now_ms=now_ms - added_s * 1_000,
         services=(ServiceTarget(name="nginx", pids=(server.nginx.pid,)),),
         files_of=lambda _: ServiceFiles(unloaded=unloaded),
         system_map=SystemMap(hosts=server.map.hosts),
