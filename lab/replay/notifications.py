@@ -156,7 +156,9 @@ class VirtualEngine:
         state = screen.with_fleet_rows(self._views.in_state(self._projection.state(now_ms)))
         listed = {
             key: replace(
-                it, opened_ms=incident_start_ms(it.opened_ms, self.impact.began.get(key, 0))
+                it,
+                opened_ms=incident_start_ms(it.opened_ms, self.impact.began.get(key, 0)),
+                served_ms=self.impact.served.get(key, 0),
             )
             for key, it in self._listing.rows.items()
         }
