@@ -73,6 +73,7 @@ class ScreenData:
         self._trends = TrendRecorder()
         self._briefs = BriefWriter(machine, projection.story, self._summary, window, host)
         self._summaries: dict[str, IncidentSummary] = {}
+        self._impact = ImpactTracker()
         self._slow_rows: tuple[int, dict[str, HostRow], dict[str, GapRow]] = (0, {}, {})
         self._mutes: MuteView | None = None
         self._map = MapView()
@@ -95,7 +96,7 @@ class ScreenData:
 
     def take_summaries(self, impact: ImpactTracker) -> None:
         """Take over the summaries from which the notifier's report has just been built."""
-        self._summaries = dict(impact.told)
+        self._summaries, self._impact = dict(impact.told), impact
         self._briefs.evidence = impact.evidence
         self._briefs.proposal_texts = impact.proposal_texts
         for row in _incident_rows(self.published):
@@ -177,6 +178,9 @@ class ScreenData:
             texts = self._projection.findings.get(incident.key, ())
             suspects = suspects_of(incident, self._machine, self._logged_cause, texts)
             return replace(known, suspects=with_observed_exits(suspects, self._window))
+        if incident.status.is_closed and incident.key in self._impact.served:
+            story = self._projection.story
+            return closed_incident_summary(incident, self._machine, story, self._impact)
         if incident.status.is_closed:
             findings = self._projection.findings.get(incident.key, ())
             since_ms = (known.since_ms if known is not None else 0) or row.opened_ms
