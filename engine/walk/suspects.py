@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
 from engine.checks.sites.targets import PageTarget
+from engine.topology.proxy.model import RouteKind
 from engine.walk.errors import LoggedError, quoted
 from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, WalkedService
 from engine.walk.paths import path_cause
@@ -60,10 +61,27 @@ def unproven_cause(
     return Cause(False, subject, summary, service.log_command, (name,)) if summary else None
 
 
+def _new_settings(proxy: str, system: System) -> list[ChangedFile]:
+    settings = (it for it in system.changed_files(proxy) if _PROXY_SETTINGS.search(it.path))
+    return [it for it in settings if it.age_s < NEW_S]
+
+
+def fixed_error(page: PageTarget, status: int, system: System) -> Cause | None:
+    """Return the proxy as the suspect if its route has a fixed response, such as a maintenance page."""
+    proxy, route = page.site.proxy, page.route
+    if route is None or route.kind is not RouteKind.RESPONSE or route.is_embedded or status < 400:
+        return None
+    changed = _new_settings(proxy, system)
+    summary = (
+        f"The configuration of {proxy} passes {page.path} to no application, "
+        f"and {proxy} itself answers with HTTP {status}. {newest_changes(proxy, changed)}"
+    )
+    return Cause(False, CheckedObject("service", proxy), summary.rstrip(), services=(proxy,))
+
+
 def redirect_loop(proxy: str, system: System) -> Cause | None:
     """Return the proxy's settings as the suspect for a redirect loop, if they have just changed."""
-    settings = (it for it in system.changed_files(proxy) if _PROXY_SETTINGS.search(it.path))
-    changed = [it for it in settings if it.age_s < NEW_S]
+    changed = _new_settings(proxy, system)
     summary = f"The page redirects to itself. {newest_changes(proxy, changed)}"
     return (
         Cause(False, CheckedObject("service", proxy), summary, services=(proxy,))

@@ -28,6 +28,7 @@ from engine.walk.model import (
     WalkedService,
 )
 from engine.walk.suspects import (
+    fixed_error,
     lost_index,
     redirect_loop,
     suspected,
@@ -283,7 +284,8 @@ def _follow(
         return cause, False
     backends += (it for it in (*page.callees, *site.callees) if it in services and upstreams)
     causes = [inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends)]
-    return _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False), False
+    cause = _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False)
+    return cause or fixed_error(page, result.status, system), False
 
 
 def _lost_page(page: PageTarget, result: ProbeResult, system: System) -> Cause | None:

@@ -121,6 +121,15 @@ def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(
     assert machine.walk().state is Availability.UNKNOWN
 
 
+def test_a_maintenance_page_of_the_proxy_is_named(machine):
+    machine.status, route = 503, Route("/", RouteKind.RESPONSE)
+    site = Site("a.test", "proxy", (), Address(*machine.proxy.server_address), routes=(route,))
+    services = {"proxy": WalkedService(name="proxy", pids=(machine.pid,))}
+    walk = walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60))
+    assert (walk.state, walk.cause.is_confirmed) == (Availability.DOWN, False)
+    assert "proxy itself answers with HTTP 503" in walk.cause.summary
+
+
 def test_an_earlier_error_that_proves_nothing_is_no_failed_hop(machine):
     machine.log.write_text("completed GET /healthz for 127.0.0.1:1, 404 Not Found in 35ms\n")
     assert not [it for it in walk_lines(machine.walk()) if "healthz" in it]
