@@ -92,6 +92,8 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
             rows[name] = replace(
                 row, rate=rate, errors=errors, mean_ms=mean_ms, counts_requests=True
             )
+            if row.health is Health.WARN and not row.worked_on and _serves_nobody(traffic):
+                rows[name] = replace(rows[name], health=Health.BROKEN)
         elif name in counted:
             rows[name] = replace(row, counts_requests=True)
     for name in excused:
@@ -99,6 +101,12 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
         if why and rows[name].health is Health.OK:
             rows[name] = replace(rows[name], health=Health.WARN, note=why)
     return rows
+
+
+def _serves_nobody(traffic: _Traffic) -> bool:
+    """Check whether all of several logged requests have failed."""
+    rate, errors, _ = traffic
+    return errors == 1 and rate * ACCESS_LOG_SPAN_MS / 1_000 >= BROKEN_MIN_COUNT
 
 
 def _logged_traffic(window: SlidingWindow, now_ms: int) -> dict[str, _Traffic]:

@@ -6,6 +6,7 @@ from statistics import median
 import pytest
 
 from engine.agents.fixes.escalation import needs_escalation
+from engine.checks.model import RequestTotals
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import FaultKind
 from engine.diagnosis import service_ranking as diagnosis
@@ -168,3 +169,19 @@ def test_an_incident_opens_when_half_of_the_requests_fail(hangs: bool) -> None:
 
 def test_rare_failures_open_no_incident() -> None:
     assert {_seconds_to_incident(seed, 0.01, hangs=True, for_s=600) for seed in range(10)} == {None}
+
+
+@pytest.mark.parametrize(
+    ("requests", "failed", "health"), [(8, 8, "broken"), (8, 4, "warn"), (1, 1, "warn")]
+)
+def test_a_service_that_fails_its_health_check_and_every_request_is_down(requests, failed, health):
+    eyes = Eyes()
+    _fail_health_check(eyes, HealthCheckResult.UNWELL, "HTTP status 500")
+    for age_ms, step in ((1_000, 0), (0, 1)):
+        totals = RequestTotals(service=APP, requests=1 + step * requests, failed=step * failed)
+        eyes.window.checks.requests.add("", [totals], eyes.now_ms - age_ms)
+
+    row = service_rows(eyes.window, eyes.now_ms)[APP]
+
+    assert row.health == health
+    assert "HTTP status 500" in row.note
