@@ -56,7 +56,8 @@ def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
     yield "Affected", _affected_users(account, told.impact.failed_probes)
     yield "Duration", _how_long(told, at)
     yield "Note on times", times_note(told)
-    losses = describe_losses(account) or "no data: failed requests were not counted"
+    uncounted = "were not counted" if told.ended_ms else "are counted when the incident closes"
+    losses = describe_losses(account) or f"no data: failed requests {uncounted}"
     yield "Impact", f"{capitalize_first(losses, service_names(account))}."
     yield (
         "Root cause",
@@ -110,6 +111,9 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
         return f"Users of {account.subject.removeprefix(SITE_SUBJECT_PREFIX)}."
     if EXTERNAL_CALLER in (felt.subject, account.subject):
         if not is_measured:
+            # A finding from an access log opens such an incident while every probe succeeds.
+            if not (felt.subject or failed_probes) and any(map(is_symptom, account.findings)):
+                return "Users of the failing requests; their share is unknown."
             return "Users: the probe of the user-facing URL failed."
         if felt.asked:
             return f"{share} of all user requests."

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.impact import success_graph
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, LinkRow, ScreenState
 from engine.summary.model import UserImpact
 from tests.cluster_harness import DIAGNOSIS, ClusterHarness, restart
@@ -87,6 +88,21 @@ def test_a_failed_probe_is_reported_as_user_impact(
 
     assert whom in text
     assert "No failed requests were counted so far." in text
+
+
+def test_failures_in_an_access_log_are_not_reported_as_a_failed_probe(tmp_path):
+    past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
+    report = past.postmortem("shop/payments#1")
+    past.close()
+    route = FindingObject("route", "*")
+    errors = ShownFinding("01", "traffic.site_errors", route, "59 of 59 requests failed.")
+    account = replace(report.account, subject="customers", felt=UserImpact(), findings=(errors,))
+
+    lasting = replace(report, account=account, ended_ms=0)
+    text = " ".join(render_postmortem(lasting, DocumentFormat.TEXT, UTC).split())
+
+    assert "Affected Users of the failing requests" in text
+    assert "failed requests are counted when the incident closes" in text
 
 
 def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> None:
