@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.checks.model import CheckedObject
 from engine.checks.traffic.routes import RouteTable
 from engine.topology.model import Site
+from engine.topology.proxy.model import host_names
 from engine.topology.routing import route_for
 from engine.walk.errors import decisive_error, quoted
 from engine.walk.inquiry import Inquiry
@@ -47,9 +48,12 @@ def login_failure(
     outage = visits if visits and visits.is_outage and visits.status == 500 else None
     outage = outage if route and route.needs_login else None
     span_s = outage.age_s + LOG_SLACK_S if outage else RECENT_S
-    recent = [it.text for it in system.recent_lines(site.proxy) if it.age_s <= span_s]
-    routes = {it: name for it in recent if (name := _failed_route(site, it))}
-    routes |= {it: outage.route for it in recent if outage and _APACHE_OPEN.search(it)}
+    recent = [it for it in system.recent_lines(site.proxy) if it.age_s <= span_s]
+    # An error from before a reload may name a file that the configuration no longer uses.
+    loaded_s = system.loaded_s(site.proxy)
+    current = (it.text for it in recent if it.age_s <= loaded_s)
+    routes = {it: name for it in current if (name := _failed_route(site, it))}
+    routes |= {it.text: outage.route for it in recent if outage and _APACHE_OPEN.search(it.text)}
     error = decisive_error(list(routes))
     if error is None or error.is_visitors or not error.paths:
         return None
@@ -69,7 +73,7 @@ def login_failure(
 def _failed_route(site: Site, line: str) -> str:
     """Return the route, as the access log names it, whose login has failed by one of nginx's errors."""
     found = _NGINX_OPEN.search(line)
-    if found is None or (site.host_names and found["server"] not in site.host_names):
+    if found is None or not _is_named(site, found["server"]):
         return ""
     route = route_for(site.routes, found["path"])
     if route is None or not route.needs_login:
@@ -77,3 +81,10 @@ def _failed_route(site: Site, line: str) -> str:
     # A missing page gives the same error.
     is_page = any(it.directory and found["file"].startswith(it.directory) for it in site.routes)
     return "" if is_page else RouteTable().name_of(found["method"], found["path"])
+
+
+def _is_named(site: Site, server: str) -> bool:
+    """Check whether ``server``, the first name of one of nginx's servers, can be that of ``site``."""
+    if server in (*site.host_names, *site.name_patterns):
+        return True
+    return not site.host_names and (bool(site.name_patterns) or not host_names((server,)))

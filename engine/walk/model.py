@@ -343,6 +343,10 @@ class System(Protocol):
         """Return the processes of a service."""
         ...
 
+    def loaded_s(self, service: str) -> float:
+        """Return the age of a service's newest process. A proxy's reload replaces its workers."""
+        ...
+
     def uptime_s(self, service: str) -> float:
         """Return for how long a service's first process has run, or 0 if it has ended."""
         ...

@@ -347,9 +347,12 @@ class LocalSystem:
 
     def uptime_s(self, service: str) -> float:
         """Return for how long a service's first process has run, or 0 if it has ended."""
-        found = next(filter(None, map(read_process_stat, self._services[service].pids[:1])), None)
-        started_s = found.start_ticks / os.sysconf("SC_CLK_TCK") if found else math.inf
-        return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - started_s)
+        return _newest_age_s(self._services[service].pids[:1])
+
+    def loaded_s(self, service: str) -> float:
+        """Return the age of a service's newest process. A proxy's reload replaces its workers."""
+        target = ServiceTarget(name=service, pids=self._services[service].pids)
+        return _newest_age_s(proc.processes_of(target))
 
     def holds_listener(self, service: str, address: Address) -> bool:
         """Check whether a current process of a service listens on an address."""
@@ -479,3 +482,9 @@ def _look_up(host: str) -> tuple[str, ...] | None:
     (thread := threading.Thread(target=ask, daemon=True)).start()
     thread.join(LOOKUP_S)
     return next(iter(answers), None)
+
+
+def _newest_age_s(pids: Sequence[int]) -> float:
+    found = filter(None, map(read_process_stat, pids))
+    ticks = max((it.start_ticks for it in found), default=math.inf)
+    return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK"))

@@ -35,11 +35,9 @@ def host(machine):  # noqa: F811
     return machine
 
 
-def walked(host, failures=4, served_ms=19_000, **traits):
+def walked(host, failures=4, served_ms=19_000, names=("a.test",), logged_s=3_600, **traits):
     route = Route("/", RouteKind.UPSTREAM, (host.upstream,), ("app",), **traits)
-    site = Site(
-        "a.test", "proxy", ("a.test",), Address(*host.proxy.server_address), routes=(route,)
-    )
+    site = Site("a.test", "proxy", names, Address(*host.proxy.server_address), routes=(route,))
     host.status = 401 if route.needs_login else 200
     page, probes = PageTarget(site, "/", route), SiteCollector()
     result = ProbeResult("HTTP 200", is_complete=True, status=host.status)
@@ -51,7 +49,7 @@ def walked(host, failures=4, served_ms=19_000, **traits):
         "proxy": WalkedService(name="proxy", pids=(host.pid,), log_files=(str(host.log),)),
         "app": WalkedService(name="app", pids=(host.pid,), listeners=(host.upstream,)),
     }
-    os.utime(host.log, (time.time() + 3_600,) * 2)  # The lines stay recent on a slow machine.
+    os.utime(host.log, (time.time() + logged_s,) * 2)  # The lines stay recent on a slow machine.
     visits = requests(*[("GET /", 500)] * failures)
     [walk] = run_walks("a.test", services, report, (), visits, collectors=[probes])
     return walk
@@ -94,3 +92,18 @@ def test_the_error_log_shows_failed_logins_that_a_shared_access_log_hides(host, 
     walk = walked(host, 0, needs_login=True)
     assert (walk.state is Availability.DOWN) is is_down
     assert (walk.cause and walk.cause.route) == ("GET /" if is_down else None)
+
+
+@pytest.mark.parametrize(("server", "is_down"), [("_", True), ("", True), ("b.test", False)])
+def test_a_site_without_a_name_does_not_get_the_error_of_a_named_one(host, server, is_down):
+    (users := host.directory / "users").touch(0o600)
+    host.log.write_text(NGINX.format(users).replace("a.test", server) + "\n")
+    assert (walked(host, 0, names=(), needs_login=True).state is Availability.DOWN) is is_down
+
+
+def test_an_error_from_before_the_proxy_loaded_its_configuration_is_over(host):
+    line = NGINX.replace("13: Permission denied", "2: No such file or directory")
+    host.log.write_text(line.format(host.directory / "typo") + "\n")
+    assert walked(host, 0, needs_login=True).state is Availability.DOWN
+    age_s = LocalSystem({"it": WalkedService(name="it", pids=(host.pid,))}, 60).uptime_s("it")
+    assert walked(host, 0, logged_s=-age_s - 30, needs_login=True).state is Availability.UP
