@@ -21,6 +21,8 @@ MIN_SHARED_WORDS, MIN_LATER_LINES = 0.75, 3
 _CHAINED = re.compile(r"During handling of|The above exception|Caused by: |\[cause\]")
 _NO_PROGRESS = re.compile(r"\s|$|[\]})#]|\S+\.service: |Failed to start |Stopp|Node\.js v")
 _CONNECTION = re.compile(r"(?i)connect|sock|sql|\bdb\b|database")
+_NO_SOCKET = (re.compile(r"(?i)no such file|ENOENT"), re.compile(r"(?i)connect|sock|\b2002\b"))
+"""A missing table, class or module is "not found" too. 2002 is MySQL's failed connection."""
 _CONNECTION_ERRORS = {
     # A database's "permission denied for table" comes over a working connection.
     errno.EACCES: r"permission denied(?! (?:for|to) )|EACCES|EPERM|operation not permitted",
@@ -102,5 +104,8 @@ def connection_error(lines: Iterable[str], address: Address) -> LoggedError | No
 def stopped_store(error: LoggedError, services: Mapping[str, WalkedService]) -> str:
     """Return a data store that is not running, if a connection has failed and no address is logged."""
     stores = [it.name for it in services.values() if it.is_store and not it.is_running]
-    is_unconnected = error.number in (errno.ECONNREFUSED, errno.ENOENT) and not error.addresses
+    is_socket_gone = error.number == errno.ENOENT and all(
+        it.search(error.line) for it in _NO_SOCKET
+    )
+    is_unconnected = (error.number == errno.ECONNREFUSED or is_socket_gone) and not error.addresses
     return "".join(stores[:1]) if is_unconnected and _CONNECTION.search(error.line) else ""

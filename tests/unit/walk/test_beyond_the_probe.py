@@ -436,3 +436,22 @@ def test_a_failing_request_leads_to_a_stopped_store_that_its_error_does_not_name
     lines = {"app": ["DB Error: SQLSTATE[HY000] [2002] No such file or directory"]}
     cause = Inquiry(services, LocalSystem(services, 60), Symptom(True, lines=lines)).ask("app")
     assert (cause.is_confirmed, cause.object.name) == (False, "db")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'ERROR SQLSTATE[42P01]: relation "orders" does not exist',
+        "ERROR SQLSTATE[42S22]: Column not found",
+        'PHP Fatal error: Class "mysqli" not found',
+        "Error: Cannot find module 'mysql2'",
+        "ERROR: No such file or directory: schema.sql",
+    ],
+)
+def test_a_missing_table_or_module_does_not_lead_to_a_stopped_store(host, line):
+    services = {
+        "app": WalkedService(name="app", pids=(host.pid,)),
+        "db": WalkedService(name="db", is_store=True, is_running=False, was_stopped=True),
+    }
+    symptom = Symptom(True, lines={"app": [line]})
+    assert Inquiry(services, LocalSystem(services, 60), symptom).ask("app").services == ("app",)
