@@ -165,10 +165,7 @@ class WalkCollector(Collector):
         chains = [_chain(it, system_map) for it in down]
         found: dict[object, CheckFinding] = {}
         for it in _findings(down, chains):
-            first = found.get(it.identity, it)
-            affected = tuple(dict.fromkeys((*first.affected, *it.affected)))
-            sites = tuple(dict.fromkeys((*first.cause_sites, *it.cause_sites)))
-            found[it.identity] = replace(first, affected=affected, cause_sites=sites)
+            found[it.identity] = _united(found.get(it.identity, it), it)
         # One walk may miss a cause, because the line that leads to it was logged late.
         unexplained = {it.target for it in down if not (it.cause and it.cause.is_confirmed)}
         missed = {
@@ -178,13 +175,21 @@ class WalkCollector(Collector):
         }
         kept = {key: it for key, it in missed.items() if down and key not in self._missed}
         self._missed = set(kept)
-        findings = tuple((found | kept).values())
+        found |= {key: _united(found.get(key, it), it) for key, it in kept.items()}
+        findings = tuple(found.values())
         if any(it.is_site and it.state is Availability.UNKNOWN and not it.steps for it in walks):
             # A site that is down and was not walked may have any of these causes.
             findings = tuple(replace(it, cause_sites=()) for it in findings)
         shared = {site: it.cause_sites for it in findings for site in it.cause_sites}
         chains = [replace(it, cause_sites=shared.get(it.site, ())) for it in chains]
         return CollectorResult(findings, chains=tuple(chains), walked_ms=now_ms)
+
+
+def _united(first: CheckFinding, other: CheckFinding) -> CheckFinding:
+    """Return ``first`` with the services and sites that ``other`` has found for the same cause."""
+    affected = tuple(dict.fromkeys((*first.affected, *other.affected)))
+    sites = tuple(dict.fromkeys((*first.cause_sites, *other.cause_sites)))
+    return replace(first, affected=affected, cause_sites=sites)
 
 
 def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:

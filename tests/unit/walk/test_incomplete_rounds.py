@@ -43,6 +43,12 @@ def test_a_cause_is_limited_to_no_sites_if_one_that_is_down_was_not_walked(sites
     assert sites_after(walked(SHOP), walked(WIKI, None)) == (SHOP,)
 
 
+def test_a_kept_cause_gains_a_site_that_has_just_met_it(sites_after):
+    sites_after(walked(SHOP), walked(WIKI))
+    later = sites_after(walked(SHOP), walked(WIKI, None), walked("blog.test"))
+    assert set(later) == {*SITES, "blog.test"}
+
+
 def test_a_site_keeps_a_shared_cause_that_one_of_its_walks_has_missed(sites_after):
     assert sites_after(walked(SHOP), walked(WIKI)) == SITES
     assert sites_after(walked(SHOP), walked(WIKI, None)) == SITES
