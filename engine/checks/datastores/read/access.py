@@ -156,6 +156,9 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     def _account_rejection(self) -> Rejection | None:
         return next(filter(None, map(self._rejection_of, self._all_account_logins())), None)
 
+    def _is_administrator_rejected(self) -> bool:
+        return any(self._rejection_of(it) for it in self.administrator_logins() if it.user)
+
     def consent(self) -> SessionConsent:
         """Return what the user has stored about ending this store's sessions."""
         stored = None if self.config.user else self._stored_account()
@@ -277,6 +280,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         advice = self._how_to_create()
         is_waiting = not self.config.user and is_pending(self.credentials_dir, self._stored_name)
         if not (is_waiting or self._account_rejection()):
+            if self._is_administrator_rejected() and (command := self.resume_command()):
+                return f"{advice} To try the administrator's login again, run `{command}`."
             return advice
         step = f"run `{command}`" if (command := self.resume_command()) else "restart the instance"
         return f"{advice} Then {step}, so that the checks try the account."

@@ -159,3 +159,13 @@ def test_a_rejected_administrator_is_not_tried_again_by_the_next_run(tmp_path):
         with pytest.raises(StoreError, match="wrong password"):
             access.connect(store.reject, [root])
     assert store.logins == 1
+
+
+def test_the_advice_names_the_record_of_a_rejected_administrator(tmp_path, monkeypatch):
+    access = locate("db", StoreType.MYSQL, DatastoreConfig(address="127.0.0.1:1"), (), tmp_path, 0)
+    root = Login(endpoint=access.endpoints[0], user="root", is_administrator=True)
+    monkeypatch.setattr(type(access), "administrator_logins", lambda _: [root])
+    assert "`rm " not in access.how_to_grant()
+    with pytest.raises(StoreError):
+        access.connect(RejectingStore(StoreType.MYSQL, tmp_path).reject)
+    assert f"run `rm {tmp_path}/db.rejected`" in access.how_to_grant()
