@@ -124,7 +124,9 @@ class HostScanner:
             examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
             (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
             if is_visited_directly(asked):
-                asked = with_front_page_check(asked, (await pages_of([asked])).get(asked.name))
+                page = (await pages_of([asked])).get(asked.name)
+                # Only the URL is remembered, so a page that needs a Host header would fail.
+                asked = asked if page and page.host else with_front_page_check(asked, page)
             known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
             self._known[key] = replace(known, beside_health=service.ports)
         return replace(service, health=known.health)

@@ -194,6 +194,7 @@ async def _as_front(
         verify_tls=trust.verify,
         warning=_warning(found, wrong_dates),
         answer=found.answer,
+        is_redirected=found.is_redirected,
     )
 
 

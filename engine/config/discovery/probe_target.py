@@ -49,6 +49,8 @@ class FrontPage(NamedTuple):
     warning: str = ""
     answer: PageResponse | None = None
     """The response, for a service on this machine."""
+    is_redirected: bool = False
+    """Whether ``answer`` is that of another URL, to which ``url`` redirects."""
 
 
 def choose_probe_target(
@@ -108,8 +110,8 @@ def with_front_page_check(service: DiscoveredService, page: FrontPage | None) ->
         return service
     answer, is_public = page.answer, _host_and_port(page.url)[1] in service.public_ports
     is_page = answer.has_title and answer.status == HTTPStatus.OK
-    # A health check trusts only the system's authorities.
-    if is_public and is_page and page.verify_tls and not page.ca_file:
+    # A health check follows no redirect, and trusts only the system's authorities.
+    if is_public and is_page and page.verify_tls and not (page.ca_file or page.is_redirected):
         return msgspec.structs.replace(service, health=page.url, host=page.host)
     return service
 

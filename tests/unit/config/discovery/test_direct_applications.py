@@ -48,6 +48,14 @@ async def test_a_hook_a_private_port_and_a_checked_application_get_no_further_re
     assert await health_of(handler, **options) == ""
 
 
+async def test_a_page_behind_a_redirect_is_no_health_check():
+    async def handler(request):
+        reply = responds(302, location="/login") if request.path == "/" else responds(text=PAGE)
+        return await reply(request)
+
+    assert await health_of(handler) == ""
+
+
 async def test_a_real_health_check_stays():
     assert await health_of(responds(text=PAGE), health="http://a/ping") == "http://a/ping"
 
