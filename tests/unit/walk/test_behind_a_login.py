@@ -103,7 +103,7 @@ def test_a_site_without_a_name_does_not_get_the_error_of_a_named_one(host, serve
 
 def test_an_error_from_before_the_proxy_loaded_its_configuration_is_over(host):
     line = NGINX.replace("13: Permission denied", "2: No such file or directory")
-    host.log.write_text(line.format(host.directory / "typo") + "\n")
+    host.log.write_text(line.format("/etc/absent-directory/users") + "\n")
     assert walked(host, 0, needs_login=True).state is Availability.DOWN
     age_s = LocalSystem({"it": WalkedService(name="it", pids=(host.pid,))}, 60).uptime_s("it")
     assert walked(host, 0, logged_s=-age_s - 30, needs_login=True).state is Availability.UP
