@@ -4,7 +4,6 @@ The record is a file, and deleting the file allows another attempt.
 """
 
 import hashlib
-import os
 import threading
 from collections import defaultdict
 from contextlib import suppress
@@ -70,8 +69,8 @@ class RejectedLogins:
         """Held during a login, so that two collectors do not both try a wrong password."""
 
     def files(self) -> list[Path]:
-        """Return the files that hold records."""
-        return [it for it in self._files if os.access(it, os.R_OK)]
+        """Return the files that hold records about this server."""
+        return [it for it in self._files if self._current(_stored_in(it))]
 
     def forbidding(self, attempt: Attempt, now_ms: int) -> Rejection | None:
         """Return the rejection because of which ``attempt`` must not be made now, if there is one."""
@@ -97,11 +96,10 @@ class RejectedLogins:
             self._write(kept)
 
     def _read(self) -> list[Rejection]:
-        records = list(_UNSAVED.get(self._files[0], ()))
-        for file in self._files:
-            with suppress(OSError, Malformed, msgspec.DecodeError):
-                data = read_bounded_bytes(file, MAX_FILE_BYTES, "delete it")
-                records += msgspec.json.decode(data, type=list[Rejection])
+        stored = (it for file in self._files for it in _stored_in(file))
+        return self._current([*_UNSAVED.get(self._files[0], ()), *stored])
+
+    def _current(self, records: list[Rejection]) -> list[Rejection]:
         # A restart resets the server's count of failures, and may have loaded the account.
         pid = self._server_pid
         current = (it for it in records if not pid or it.server_pid in (0, pid))
@@ -118,3 +116,11 @@ class RejectedLogins:
                     del _UNSAVED[self._files[0]]
                 else:
                     file.unlink(missing_ok=True)
+
+
+def _stored_in(file: Path) -> list[Rejection]:
+    try:
+        data = read_bounded_bytes(file, MAX_FILE_BYTES, "delete it")
+        return msgspec.json.decode(data, type=list[Rejection])
+    except (OSError, Malformed, msgspec.DecodeError):
+        return []

@@ -14,6 +14,7 @@ from engine.changes.read.schemas import SchemaObserver
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.read.access import Login, LoginRejectedError, StoreError, locate
 from engine.checks.datastores.read.credentials import StoredAccount, save_account
+from engine.checks.datastores.read.rejections import Attempt, RejectedLogins
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
@@ -24,11 +25,6 @@ DAY_S = 86_400
 needs_mysql = pytest.mark.skipif(
     not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL"
 )
-
-
-@pytest.fixture(autouse=True)
-def own_state_directory(tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
 
 
 def problem_of(monitor, after_s=5):
@@ -169,3 +165,9 @@ def test_the_advice_names_the_record_of_a_rejected_administrator(tmp_path, monke
     with pytest.raises(StoreError):
         access.connect(RejectingStore(StoreType.MYSQL, tmp_path).reject)
     assert f"run `rm {tmp_path}/db.rejected`" in access.how_to_grant()
+
+
+def test_the_record_of_an_earlier_server_need_not_be_deleted(tmp_path):
+    earlier, later = (RejectedLogins(tmp_path, "db", it, locks_accounts=True) for it in (7, 8))
+    earlier.add(Attempt("app", is_socket=True), 0, "wrong password")
+    assert (earlier.files(), later.files()) == ([tmp_path / "db.rejected"], [])
