@@ -272,8 +272,12 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             raise ActionRefusedError("no resource is configured for the service on this machine")
         live = self._parts(action, await self._states.current(action.service))
         expected, restored = (self._parts(action, it) for it in (action.expected, action.restored))
-        if not action.has_migration and self._states.has_migration(
-            action.service, action.restored, action.expected
+        # Once an earlier step has restored a shared release, that step counts as a new deployment.
+        is_pending = bool(unrestored_names(live, expected, restored))
+        if (
+            is_pending
+            and not action.has_migration
+            and self._states.has_migration(action.service, action.restored, action.expected)
         ):
             raise ActionRefusedError(
                 "a database schema changed with this release, so the undo needs approval"

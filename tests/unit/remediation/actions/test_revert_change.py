@@ -256,6 +256,19 @@ async def test_a_release_with_a_migration_is_undone_only_by_a_plan_that_says_so(
     assert (unattended.outcome, approved.outcome) == (OutcomeKind.NOT_DONE, OutcomeKind.DONE)
 
 
+async def test_a_service_still_loads_the_release_that_an_earlier_step_has_restored(site):
+    healthy = await site.current(APP)
+    await site.starts(1)
+    site.deploy("r2")
+    undo = await site.undo_to(healthy)
+    (site.folder / "current").unlink()
+    (site.folder / "current").symlink_to("r1")
+    site.migrated = True
+
+    assert (await site.perform(undo)).outcome is OutcomeKind.DONE
+    assert (await site.starts(2))[-1].endswith(" r1")
+
+
 async def test_a_rotated_secret_is_restored_only_by_a_plan_that_says_so(site):
     site.conf.write_text("good\npassword = leaked\n")
     earlier = await site.current(APP)
