@@ -73,8 +73,8 @@ def fixed_error(page: PageTarget, status: int, system: System) -> Cause | None:
         return None
     changed = _new_settings(proxy, system)
     summary = (
-        f"The configuration of {proxy} passes {page.path} to no application, "
-        f"and {proxy} itself answers with HTTP {status}. {newest_changes(proxy, changed)}"
+        f"No application was found for {page.path} in the configuration of {proxy}, "
+        f"so probably {proxy} itself answers with HTTP {status}. {newest_changes(proxy, changed)}"
     )
     return Cause(False, CheckedObject("service", proxy), summary.rstrip(), services=(proxy,))
 
