@@ -272,7 +272,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             raise ActionRefusedError("no resource is configured for the service on this machine")
         live = self._parts(action, await self._states.current(action.service))
         expected, restored = (self._parts(action, it) for it in (action.expected, action.restored))
-        # Once an earlier step has restored a shared release, that step counts as a new deployment.
+        # If an earlier step has restored a shared release, only this service's restart is left.
         is_pending = bool(unrestored_names(live, expected, restored))
         if (
             is_pending
