@@ -99,6 +99,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         """Services can share files and links, so no two undos run at the same time."""
         self._replaced: dict[str, tuple[Digest, Digest]] = {}
         """By service, the change of the last undo and the state that the undo replaced."""
+        self._restored: dict[str, list[tuple[str, int]]] = {}
+        """By service, the versions of the parts that the last undo restored."""
 
     async def dry_run(self, action: RevertChange) -> tuple[str, ...]:
         """Check that nothing has changed since the plan was made, and list the steps of the undo."""
@@ -206,6 +208,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         except StateUnavailableError as error:
             failure = str(error)
         self._replaced[action.service] = (action.change, action.expected)
+        self._restored[action.service] = [_version(it) for it in changes]
         journal.discard_staged()
         if not failure:
             with suppress(OSError):
@@ -272,11 +275,9 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             raise ActionRefusedError("no resource is configured for the service on this machine")
         live = self._parts(action, await self._states.current(action.service))
         expected, restored = (self._parts(action, it) for it in (action.expected, action.restored))
-        # If an earlier step has restored a shared release, only this service's restart is left.
-        is_pending = bool(unrestored_names(live, expected, restored))
         if (
-            is_pending
-            and not action.has_migration
+            not action.has_migration
+            and not self._is_restored_by_earlier_step(live, expected, restored)
             and self._states.has_migration(action.service, action.restored, action.expected)
         ):
             raise ActionRefusedError(
@@ -293,6 +294,18 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 "the two states do not differ in anything that can be restored"
             )
         return changes
+
+    def _is_restored_by_earlier_step(
+        self, live: Sequence[Part], expected: Sequence[Part], restored: Sequence[Part]
+    ) -> bool:
+        """Check whether this handler has restored the shared parts, so that only a restart is left.
+
+        That step has passed the check for a migration. A person who restores the parts has not.
+        """
+        if unrestored_names(live, expected, restored):
+            return False
+        own = {it for versions in self._restored.values() for it in versions}
+        return not own.isdisjoint(map(_version, parts_to_restore(expected, expected, restored)))
 
     def _require_declared_secrets(
         self, action: RevertChange, expected: Sequence[Part], restored: Sequence[Part]
@@ -333,6 +346,10 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         if status is None:
             raise ActionRefusedError("the service's state cannot be read")
         return status
+
+
+def _version(change: PartChange) -> tuple[str, int]:
+    return change.part.name, hash(change.part.content)
 
 
 def _having(key: str, changes: Sequence[PartChange]) -> list[PartChange]:

@@ -261,12 +261,25 @@ async def test_a_service_still_loads_the_release_that_an_earlier_step_has_restor
     await site.starts(1)
     site.deploy("r2")
     undo = await site.undo_to(healthy)
+    await site.perform(undo)
+    await site.starts(2)
+    site.migrated = True
+
+    assert (await site.perform(undo, 2)).outcome is OutcomeKind.DONE
+    assert (await site.starts(3))[-1].endswith(" r1")
+
+
+async def test_a_release_that_a_person_has_restored_is_still_checked_for_a_migration(site):
+    healthy = await site.current(APP)
+    site.deploy("r2")
+    undo = await site.undo_to(healthy)
     (site.folder / "current").unlink()
     (site.folder / "current").symlink_to("r1")
     site.migrated = True
 
-    assert (await site.perform(undo)).outcome is OutcomeKind.DONE
-    assert (await site.starts(2))[-1].endswith(" r1")
+    report = await site.perform(undo)
+
+    assert (report.outcome, "schema changed" in report.reason) == (OutcomeKind.NOT_DONE, True)
 
 
 async def test_a_rotated_secret_is_restored_only_by_a_plan_that_says_so(site):
