@@ -10,6 +10,7 @@ from engine.checks.model import (
     CollectorStatus,
     HostUsage,
     RequestTotals,
+    RequestWalk,
     RouteReading,
 )
 from engine.checks.reachability import PathProbe
@@ -99,6 +100,7 @@ class RequestChain(msgspec.Struct, frozen=True):
     """The sites whose walks have met the same finding as this one."""
     routes: tuple[tuple[str, str], ...] = ()
     """The failing routes, each with its proxy, that the walk has tied to the site in a shared log."""
+    walk: RequestWalk | None = None
 
 
 class CollectorResult(msgspec.Struct, frozen=True):

@@ -111,6 +111,34 @@ class SessionTarget(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """``postgres`` or ``mysql``, which decides the statement that ends a session."""
 
 
+class WalkedCause(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The cause at which a walk has ended. Its texts can quote a redacted log line."""
+
+    check: str
+    """An id in ``engine.checks.sites.walk_causes``, or that of the check whose finding it is."""
+    object: CheckedObject
+    is_confirmed: bool
+    statement: str
+    """One sentence that names the problem."""
+    evidence: str = ""
+    """Further sentences, such as the newest change among the service's files."""
+    services: tuple[str, ...] = ()
+    """The service that has the problem, followed by the callers that meet it."""
+    next_command: str = ""
+    is_repair: bool = False
+    """Whether ``next_command`` removes the cause. Any other command only shows something."""
+
+
+class RequestWalk(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The result of following a failing request."""
+
+    hops: tuple[str, ...] = ()
+    """The summary and the tests, one on each line."""
+    failing_hop: str = ""
+    """The last test that has failed."""
+    cause: WalkedCause | None = None
+
+
 class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One problem or risk that a check has found."""
 
@@ -149,6 +177,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The IP address of the client or server at fault. It is not redacted in the finding's texts."""
     cause_sites: tuple[str, ...] = ()
     """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
+    walk: RequestWalk | None = None
+    """The data from which ``chain`` was printed. A node of an earlier release sends none."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

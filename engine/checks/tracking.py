@@ -17,6 +17,7 @@ from engine.checks.model import (
     FindingSeverity,
     HostUsage,
     RequestTotals,
+    RequestWalk,
     RouteReading,
 )
 from engine.checks.reachability import PathProbe
@@ -99,7 +100,10 @@ class ReportBuilder:
         state.findings = {it.identity: it for it in dated}
         self.system_map = result.system_map or self.system_map
         state.sites, state.externals = result.sites, result.externals
-        state.chains = tuple(replace(it, lines=_limited(it.lines)) for it in result.chains)
+        state.chains = tuple(
+            replace(it, lines=_limited(it.lines), walk=_limited_walk(it.walk))
+            for it in result.chains
+        )
         state.walked_ms, state.paths = result.walked_ms, result.paths
         state.servers = result.servers[:MAX_READINGS]
         state.traffic = result.traffic[:MAX_TOTALS]
@@ -185,6 +189,7 @@ class ReportBuilder:
             value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
             limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
             chain=_limited(finding.chain),
+            walk=_limited_walk(finding.walk),
             details=tuple(self._text(it, kept) for it in finding.details[:MAX_DETAILS]),
             cleanups=tuple(
                 replace(it, lines=tuple(map(self._text, it.lines))) for it in finding.cleanups
@@ -204,10 +209,27 @@ def is_fix_target(part: object) -> bool:
 
 
 def _limited(chain: Sequence[str]) -> tuple[str, ...]:
-    """Shorten a chain, whose last lines matter most. No command and no secret is cut."""
+    """Shorten a chain, whose last lines matter most. No secret is cut."""
     kept = chain if len(chain) <= MAX_DETAILS else (chain[0], *chain[1 - MAX_DETAILS :])
-    whole = (it for it in kept if len(it) <= MAX_TEXT_CHARS or not it.startswith("Next: "))
-    return tuple(redact_output(it.strip())[:MAX_TEXT_CHARS] for it in whole)
+    return tuple(map(_limited_line, kept))
+
+
+def _limited_line(text: str) -> str:
+    return redact_output(" ".join(text.splitlines()).strip())[:MAX_TEXT_CHARS]
+
+
+def _limited_walk(walk: RequestWalk | None) -> RequestWalk | None:
+    if walk is None:
+        return None
+    cause = walk.cause and replace(
+        walk.cause,
+        object=replace(walk.cause.object, name=_limited_line(walk.cause.object.name)),
+        statement=_limited_line(walk.cause.statement),
+        evidence=_limited_line(walk.cause.evidence),
+    )
+    return RequestWalk(
+        hops=_limited(walk.hops), failing_hop=_limited_line(walk.failing_hop), cause=cause
+    )
 
 
 def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:
@@ -217,10 +239,10 @@ def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckF
     for it in chains:
         is_routed = (finding.service, finding.object.name) in it.routes
         if it.site == finding.site if finding.site else is_routed:
-            return replace(finding, chain=it.lines, cause_sites=it.cause_sites)
+            return replace(finding, chain=it.lines, walk=it.walk, cause_sites=it.cause_sites)
     for it in () if finding.site else chains:
         if finding.service in it.services:
-            return replace(finding, chain=it.lines)
+            return replace(finding, chain=it.lines, walk=it.walk)
     return finding
 
 

@@ -27,7 +27,7 @@ from engine.topology.model import SystemMap
 from engine.topology.proxy.model import Address
 from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
-from engine.walk.printing import walk_lines
+from engine.walk.printing import for_report, request_walk, walk_lines
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service
 
@@ -193,15 +193,16 @@ def _united(first: CheckFinding, other: CheckFinding) -> CheckFinding:
 
 
 def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:
-    lines = tuple(walk_lines(walk))
+    walk = for_report(walk)
+    lines, data = tuple(walk_lines(walk)), request_walk(walk)
     if not walk.is_site:
         behind = (name for it in system_map.sites if it.proxy == walk.target for name in it.callees)
-        return RequestChain("", (walk.target, *behind), lines)
+        return RequestChain("", (walk.target, *behind), lines, walk=data)
     sites = [it for it in system_map.sites if it.name == walk.target]
     callees = (name for it in sites for name in it.callees)
     route = walk.cause.route if walk.cause is not None else ""
     routes = tuple((it.proxy, route) for it in sites if route)
-    return RequestChain(walk.target, tuple(callees), lines, routes=routes)
+    return RequestChain(walk.target, tuple(callees), lines, routes=routes, walk=data)
 
 
 def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator[CheckFinding]:
@@ -219,5 +220,6 @@ def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator
                 service=service,
                 affected=tuple(it for it in affected if it != service),
                 chain=chain.lines,
+                walk=chain.walk,
                 cause_sites=(walk.target,) if walk.is_site else (),
             )

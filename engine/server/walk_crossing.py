@@ -61,7 +61,9 @@ def on_node(walk: Walk, node: str) -> Walk:
 def without_log_lines(walk: Walk) -> Walk:
     """Return ``walk`` without the log lines that it quotes."""
     steps = tuple(replace(it, detail=without_quotes(it.detail)) for it in walk.steps)
-    cause = walk.cause and replace(walk.cause, summary=without_quotes(walk.cause.summary))
+    cause = walk.cause and replace(
+        walk.cause, summary=without_quotes(walk.cause.summary), evidence=""
+    )
     return replace(walk, steps=steps, cause=cause)
 
 

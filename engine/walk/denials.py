@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites.catalogue import SECURITY_DENIAL
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import shown
@@ -74,12 +75,16 @@ def denial_cause(service: str, denial: Denial, target: Address | None) -> Cause:
     what = shown(target) if target else redact_example(what)
     summary = f"{denial.module} denies {service} `{denial.operation}`"
     summary += f"{what and f' on {what}'} ({denial.rule})."
+    hint = ""
     if denial.operation == "name_connect" and denial.rule.startswith("httpd_t "):
-        summary += " The port's label and the boolean httpd_can_network_connect decide this."
+        hint = "The port's label and the boolean httpd_can_network_connect decide this."
     # A boolean or a new rule would allow more than this one access, so no repair is printed.
     command = "journalctl --since=-10min --grep=DENIED _TRANSPORT=audit _TRANSPORT=kernel"
     if denial.module == "SELinux":
         command = "ausearch -m avc -ts recent | audit2why"
     kind = "path" if denial.path else "address" if what else "service"
     subject = CheckedObject(kind, what or service)
-    return Cause(target is not None, subject, summary, command, (service,))
+    cause = Cause(
+        target is not None, subject, summary, command, (service,), check=SECURITY_DENIAL.id
+    )
+    return cause.with_evidence(hint)

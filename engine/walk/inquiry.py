@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import DENIED_PATH, LOST_LISTENER, MISSING_PATH
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
@@ -130,7 +131,7 @@ class Inquiry:
             yield from (suspected(self.ask(it)) for it in stores if it)
         for cause in service.known_causes[:1]:
             self.steps.append(Step(f"{name}: {cause.check}", StepResult.FAILED))
-            yield replace(cause, check="")
+            yield cause
         if symptom.is_timeout:
             yield waits.own_wait(name, processes)
         if not own:
@@ -327,7 +328,8 @@ class Inquiry:
                 yield self.why_unreachable(name, server)
             yield self.ask(peer.service) or (None if server is None else self.ask_holder(server))
             subject = CheckedObject("service" if peer.service else "address", target)
-            yield Cause(False, subject, f"{title}, because {detail}.", services=(name,))
+            summary = f"{title}, because {detail}."
+            yield Cause(False, subject, summary, services=(name,), check=walk_causes.WAITING.id)
 
     def _closed_container(self, name: str, proxy: str) -> Cause | None:
         """Return the rule that blocks a container's own address. Its published port still accepts."""
@@ -424,10 +426,12 @@ class Inquiry:
             if is_missing and (lost := self._why_no_socket(caller, server, address)):
                 return replace(lost, services=tuple(dict.fromkeys((*lost.services, *involved))))
             summary = f"{server.name} should listen on {name}, but accepts no connection."
-            return self.ask(server.name) or Cause(False, subject, summary, services=involved)
+            return self.ask(server.name) or _no_listener(subject, summary, involved)
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
-            return Cause(True, subject, summary, services=involved)
+            return Cause(
+                True, subject, summary, services=involved, check=walk_causes.UNREACHABLE.id
+            )
         return self._why_nothing_listens(caller, address, subject)
 
     def _why_no_socket(self, caller: str, server: WalkedService, address: Address) -> Cause | None:
@@ -451,9 +455,9 @@ class Inquiry:
         return is_idle and self._system.uptime_s(service.name) < RESTARTING_S
 
     def _why_nothing_listens(self, caller: str, address: Address, subject: CheckedObject) -> Cause:
-        summary = f"Nothing listens on {subject.name}."
+        summary, evidence = f"Nothing listens on {subject.name}.", list[str]()
         if cause := self.ask_owner(address):
-            return replace(cause, summary=f"{summary} {cause.summary}")
+            return cause.with_evidence(summary)
         is_proxy = program_named(caller) is not None
         services = [
             it for it in self._services.values() if not (it.is_job or (is_proxy and it.is_store))
@@ -462,10 +466,11 @@ class Inquiry:
         starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
         looping = [it for it in starting if errors_in(self._system.last_lines(it.name))]
         if len(looping) == 1 and (cause := self._why_idle(looping[0])):
-            guess = f"{summary} A service that has just started may be its server: {cause.summary}"
-            return replace(cause, is_confirmed=False, summary=guess)
+            guess = f"A service that has just started may be its server: {cause.summary}"
+            cause = replace(cause, is_confirmed=False, summary=summary, evidence="")
+            return cause.with_evidence(guess)
         if stopped := [it.name for it in services if not it.is_running][:MAX_STOPPED]:
-            summary += f" Not running: {', '.join(stopped)}."
+            evidence.append(f"Not running: {', '.join(stopped)}.")
         called = {at for it in services for at in it.calls}
         label = address.path or self._system.port_name(address.port)
         idle = [
@@ -483,8 +488,8 @@ class Inquiry:
             files = {it: self._system.changed_files(it) for it in (idle[0][0], caller)}
             newest = min(files, key=lambda it: files[it][0].age_s if files[it] else math.inf)
             changes = newest_changes(newest, files[newest])
-            summary += f" Listening without a known caller: {listed}. {changes}".rstrip()
-        return Cause(False, subject, summary, "ss -lxp" if address.path else "ss -ltnp")
+            evidence += (f"Listening without a known caller: {listed}.", changes)
+        return _no_listener(subject, summary, ()).with_evidence(*evidence)
 
     def ask_holder(self, address: Address) -> Cause | None:
         """Look at a process that listens on a local port, and belongs to no service."""
@@ -497,9 +502,8 @@ class Inquiry:
             "and is suspended by a stop signal."
         )
         subject = CheckedObject("address", str(address))
-        return Cause(
-            True, subject, summary, f"kill -CONT {holder.pid}", is_new=True, is_repair=True
-        )
+        command, kind = f"kill -CONT {holder.pid}", walk_causes.SUSPENDED.id
+        return Cause(True, subject, summary, command, is_new=True, check=kind, is_repair=True)
 
     def ask_owner(self, address: Address) -> Cause | None:
         """Ask the service that is not running although it should listen on ``address``."""
@@ -574,6 +578,11 @@ class Inquiry:
                 elif cause := self.ask_owner(mentioned) or self.ask_holder(mentioned):
                     return cause
         return self.mentions.paths(name, error)
+
+
+def _no_listener(subject: CheckedObject, summary: str, services: tuple[str, ...]) -> Cause:
+    command = "ss -lxp" if subject.kind == "path" else "ss -ltnp"
+    return Cause(False, subject, summary, command, services, check=walk_causes.NO_LISTENER.id)
 
 
 def _stem(name: str) -> str:

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject
 from engine.checks.traffic.routes import RouteTable
 from engine.topology.model import Site
 from engine.topology.proxy.model import host_names
@@ -21,7 +20,7 @@ from engine.walk.model import (
     System,
     WalkedService,
 )
-from engine.walk.suspects import unproven_cause
+from engine.walk.suspects import page_file_cause, unproven_cause
 
 RECENT_S = 120.0
 _NGINX_OPEN = re.compile(
@@ -64,7 +63,7 @@ def login_failure(
     inquiry.steps.append(Step(f"{proxy} logged", StepResult.FAILED, quoted(error)))
     if test is not None and test.problem is None:
         summary = f"{proxy} could not open {path}, but its user can read that file now."
-        return Cause(False, CheckedObject("path", path), summary, services=(proxy,))
+        return page_file_cause(proxy, path, summary)
     cause = inquiry.mentions.paths(proxy, error) or unproven_cause(services[proxy], error, system)
     names = list(routes.values())
     return cause and replace(cause, route=max(names, key=names.count))

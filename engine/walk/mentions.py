@@ -8,6 +8,7 @@ import shlex
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import LOST_LISTENER
 from engine.core.net.host_names import is_address
 from engine.telemetry.log_redaction import redact_example
@@ -79,8 +80,9 @@ class MentionTests:
         """Return a service's confinement as the suspect for an error that its user does not meet."""
         known = ", ".join(self._system.restrictions(name))
         summary = f"{name} reports {quoted(error)}, although its user has that access."
-        summary += f" {name} is also restricted by {known}." if known else ""
-        return Cause(False, CheckedObject(CONFINEMENT, name), summary, services=(name,))
+        subject = CheckedObject(CONFINEMENT, name)
+        cause = Cause(False, subject, summary, services=(name,), check=walk_causes.CONFINED.id)
+        return cause.with_evidence(known and f"{name} is also restricted by {known}.")
 
     def rule(self, name: str, mentioned: Address) -> Cause | None:
         """Evaluate the firewall for an address from a log. Nothing is sent, not even a DNS query."""
@@ -134,7 +136,8 @@ class MentionTests:
                 reason = test.reason and f", because {test.reason}"
                 summary = f"{service.name} cannot resolve {host}{reason}."
                 command = shlex.join(("getent", "ahosts", host))
-                return Cause(True, CheckedObject("host", host), summary, command, (service.name,))
+                subject, kind = CheckedObject("host", host), walk_causes.UNRESOLVED.id
+                return Cause(True, subject, summary, command, (service.name,), check=kind)
         return None
 
     def paths(self, name: str, error: LoggedError) -> Cause | None:

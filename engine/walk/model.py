@@ -6,6 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
@@ -62,13 +63,27 @@ class Cause(msgspec.Struct, frozen=True):
     is_new: bool = False
     """Whether the problem has just arisen or is never intended, so that it is no old, harmless one."""
     check: str = ""
-    """The id of the check that stands for this kind of cause, if one does."""
+    """The kind of cause: an id in ``walk_causes``, or that of the check whose finding it is."""
     node: str = ""
     """The node that found the cause. Empty in a walk that stays on one machine."""
     is_repair: bool = False
     """Whether ``next_command`` removes the cause. Any other command only shows something."""
     route: str = ""
     """The visitors' failing route, if the proxy's log ties it to this cause."""
+    evidence: str = ""
+    """The sentences at the end of ``summary`` that support its first one."""
+
+    @property
+    def statement(self) -> str:
+        """The sentence that names the problem."""
+        return self.summary.removesuffix(self.evidence).rstrip()
+
+    def with_evidence(self, *sentences: str) -> "Cause":
+        """Return this cause with further sentences. Empty ones are left out."""
+        summary, evidence = (
+            " ".join(filter(None, (it, *sentences))) for it in (self.summary, self.evidence)
+        )
+        return replace(self, summary=summary, evidence=evidence)
 
 
 class FirewallTest(NamedTuple):

@@ -7,6 +7,7 @@ import shlex
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH
 from engine.walk.model import NEW_S, Cause, PathProblem, PathTest
 from engine.walk.repairs import Repair
@@ -59,12 +60,13 @@ def path_cause(service: str, test: PathTest, *, is_tied: bool, is_socket: bool =
     is_routine = is_routine or test.problem is PathProblem.READ_ONLY
     # The finding would rule out the restart that creates the path again.
     is_runtime = test.problem is PathProblem.MISSING and path.startswith(_RUNTIME)
-    check = DENIED_PATH if test.problem in _DENIED else MISSING_PATH
+    missing = walk_causes.RUNTIME_PATH if is_runtime else MISSING_PATH
+    check = DENIED_PATH if test.problem in _DENIED else missing
     return Cause(
         *(is_tied and test.is_certain, CheckedObject("path", path), summary, command),
         services=(service,),
         is_new=test.problem is PathProblem.FULL or (test.age_s < NEW_S and not is_routine),
-        check="" if is_file_system or is_runtime else check.id,
+        check=(walk_causes.FILE_SYSTEM if is_file_system else check).id,
     )
 
 
@@ -72,4 +74,4 @@ def with_repair(cause: Cause, repair: Repair) -> Cause:
     """Return ``cause`` with the command of a repair, or else with its advice."""
     if repair.command:
         return replace(cause, next_command=repair.command, is_repair=True)
-    return replace(cause, summary=f"{cause.summary} {repair.advice}".rstrip())
+    return cause.with_evidence(repair.advice)

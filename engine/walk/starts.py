@@ -6,6 +6,8 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
+from engine.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
 from engine.walk.mentions import CONFINEMENT, MentionTests
 from engine.walk.model import NEW_S, Cause, Step, StepResult, System, WalkedService, not_checked
@@ -38,21 +40,23 @@ class StartTests:
         self._steps.append(Step(f"{name} is not running", StepResult.FAILED, reason))
         if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
             summary = f"{name} was killed ({reason})."
-            return Cause(True, subject, summary, service.log_command, (name,), True)
+            return Cause(
+                True, subject, summary, service.log_command, (name,), True, walk_causes.KILLED.id
+            )
         if not service.was_stopped:
             return self.why_no_start(service)
         if (unmet := self._unit_path(name)) and unmet.is_confirmed:
             return unmet
-        return self.with_start(Cause(True, subject, f"{name} was stopped.", "", (name,)), service)
+        summary, kind = f"{name} was stopped.", walk_causes.STOPPED.id
+        return self.with_start(Cause(True, subject, summary, "", (name,), check=kind), service)
 
     def with_start(self, cause: Cause, service: WalkedService, socket: str = "") -> Cause:
         """Add the command that starts a service or creates its ``socket`` again, unless that would fail."""
         name = service.name
         if unmet := self._unit_path(name):
-            return replace(cause, summary=f"{cause.summary} {unmet.summary}")
+            return cause.with_evidence(unmet.summary)
         if invalid := self._configuration_error(name):
-            note = f"Its configuration test fails: {quoted(invalid)}."
-            return replace(cause, summary=f"{cause.summary} {note}")
+            return cause.with_evidence(f"Its configuration test fails: {quoted(invalid)}.")
         return with_repair(cause, self._system.start_repair(name, socket))
 
     def why_no_start(self, service: WalkedService) -> Cause:
@@ -82,8 +86,8 @@ class StartTests:
         self._steps += () if step in self._steps else (step,)
         cause = path_cause(name, found.test, is_tied=found.is_met)
         what = "it" if found.path == found.test.path else found.path
-        summary = f"{cause.summary} The unit's {found.setting}= requires {what}."
-        return replace(cause, summary=summary, is_new=cause.is_new or found.is_met)
+        cause = cause.with_evidence(f"The unit's {found.setting}= requires {what}.")
+        return replace(cause, is_new=cause.is_new or found.is_met)
 
     def _configuration_error(
         self, name: str, own: Sequence[LoggedError] = ()
@@ -132,8 +136,7 @@ class StartTests:
         source = blamed_file(name, error, self._system) if error is not None else None
         if cause is not None and cause.is_confirmed:
             if source is not None and source.path != cause.object.name:
-                note = f" The error is in {source.path} ({source.attributes})."
-                cause = replace(cause, summary=cause.summary + note)
+                return cause.with_evidence(f"The error is in {source.path} ({source.attributes}).")
             return cause
         if is_test and error is not None and source is not None:
             file = f"{source.path} ({source.attributes})"
@@ -143,10 +146,9 @@ class StartTests:
             newer = [
                 it for it in changed if it.is_missing and it.age_s < min(NEW_S, source.age_s - 5)
             ]
-            summary = f"{summary} {newest_changes(name, newer)}".rstrip()
-            return Cause(
-                not newer, CheckedObject("path", source.path), summary, command, (name,), True
-            )
+            subject, kind = CheckedObject("path", source.path), INVALID_CONFIGURATION.id
+            invalid = Cause(not newer, subject, summary, command, (name,), True, kind)
+            return invalid.with_evidence(newest_changes(name, newer))
         if cause is not None and cause.object.kind == CONFINEMENT:
             return cause
         is_unread = bool(self._system.unread_logs(name))
@@ -154,9 +156,6 @@ class StartTests:
         summary = f"{name} has exited ({service.exit}), and {log}."
         suspect = unproven_cause(service, error, self._system)
         if error is None and suspect is not None:
-            return replace(suspect, summary=f"{summary} {suspect.summary}")
-        return (
-            suspect
-            or cause
-            or Cause(False, CheckedObject("service", name), summary, command, (name,))
-        )
+            return replace(suspect, summary=summary, evidence="").with_evidence(suspect.summary)
+        subject, kind = CheckedObject("service", name), walk_causes.EXITED.id
+        return suspect or cause or Cause(False, subject, summary, command, (name,), check=kind)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
 from engine.checks.sites.targets import PageTarget
 from engine.topology.proxy.model import RouteKind
 from engine.walk.errors import LoggedError, quoted
@@ -51,14 +52,28 @@ def unproven_cause(
         # A server may have read a key that was always private before it gave up root.
         if test.was_restricted or not service.is_running or test.age_s < system.uptime_s(name):
             return path_cause(name, test, is_tied=False)
-    summary = f"{name} reports {quoted(error)}." if error is not None else ""
+    sentences = [f"{name} reports {quoted(error)}."] if error is not None else []
     subject = CheckedObject("service", name)
     if error is not None and (source := blamed_file(name, error, system)):
         subject = CheckedObject("path", source.path)
-        summary += f" The error is in {source.path} ({source.attributes})."
+        sentences.append(f"The error is in {source.path} ({source.attributes}).")
         changed = [it for it in changed if it.age_s < source.age_s and it.path != source.path]
-    summary = " ".join(filter(None, (summary, newest_changes(name, changed))))
-    return Cause(False, subject, summary, service.log_command, (name,)) if summary else None
+    statement, *evidence = *sentences, newest_changes(name, changed)
+    kind = walk_causes.LOGGED_ERROR.id
+    cause = Cause(False, subject, statement, service.log_command, (name,), check=kind)
+    return cause.with_evidence(*evidence) if statement else None
+
+
+def _proxy_response(proxy: str, summary: str, changed: Sequence[ChangedFile]) -> Cause:
+    subject, kind = CheckedObject("service", proxy), walk_causes.PROXY_RESPONSE.id
+    cause = Cause(False, subject, summary, services=(proxy,), check=kind)
+    return cause.with_evidence(newest_changes(proxy, changed))
+
+
+def page_file_cause(proxy: str, path: str, summary: str, command: str = "") -> Cause:
+    """Return a file that a proxy serves or needs as the suspect."""
+    subject = CheckedObject("path", path)
+    return Cause(False, subject, summary, command, (proxy,), check=walk_causes.PAGE_FILE.id)
 
 
 def _new_settings(proxy: str, system: System) -> list[ChangedFile]:
@@ -74,20 +89,15 @@ def fixed_error(page: PageTarget, status: int, system: System) -> Cause | None:
     changed = _new_settings(proxy, system)
     summary = (
         f"No application was found for {page.path} in the configuration of {proxy}, "
-        f"so probably {proxy} itself answers with HTTP {status}. {newest_changes(proxy, changed)}"
+        f"so probably {proxy} itself answers with HTTP {status}."
     )
-    return Cause(False, CheckedObject("service", proxy), summary.rstrip(), services=(proxy,))
+    return _proxy_response(proxy, summary, changed)
 
 
 def redirect_loop(proxy: str, system: System) -> Cause | None:
     """Return the proxy's settings as the suspect for a redirect loop, if they have just changed."""
     changed = _new_settings(proxy, system)
-    summary = f"The page redirects to itself. {newest_changes(proxy, changed)}"
-    return (
-        Cause(False, CheckedObject("service", proxy), summary, services=(proxy,))
-        if changed
-        else None
-    )
+    return _proxy_response(proxy, "The page redirects to itself.", changed) if changed else None
 
 
 def unfinished_index(page: PageTarget, system: System) -> Cause | None:
@@ -102,7 +112,7 @@ def unfinished_index(page: PageTarget, system: System) -> Cause | None:
         return None
     summary = f"{file.path} ({file.attributes}) ends in the middle of its HTML."
     command = shlex.join(("tail", "-c", "200", file.path))
-    return Cause(False, CheckedObject("path", file.path), summary, command, (proxy,))
+    return page_file_cause(proxy, file.path, summary, command)
 
 
 def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -> Cause | None:
@@ -123,12 +133,9 @@ def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -
     own = (it for it in changed if folder in (it.path, posixpath.dirname(it.path)))
     if (newest := next(own, None)) is None or not newest.is_missing:
         return None
-    summary = (
-        f"{proxy} finds neither {paths[0]} nor index.php. "
-        f"The last change there is {newest.path} ({newest.attributes})."
-    )
-    command = shlex.join(("ls", "-la", directory))
-    return Cause(False, CheckedObject("path", folder), summary, command, (proxy,))
+    summary = f"{proxy} finds neither {paths[0]} nor index.php."
+    cause = page_file_cause(proxy, folder, summary, shlex.join(("ls", "-la", directory)))
+    return cause.with_evidence(f"The last change there is {newest.path} ({newest.attributes}).")
 
 
 def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | None:

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 
 from engine.checks.evidence.model import Peer, ProcessState
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
+from engine.checks.sites.catalogue import FILE_LOCK
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import parsed
 from engine.walk.model import Cause, Process
@@ -30,6 +32,7 @@ def suspension(name: str, processes: Sequence[ProcessState]) -> Cause | None:
         f"kill -CONT {pids}",
         (name,),
         True,
+        walk_causes.SUSPENDED.id,
         is_repair=True,
     )
 
@@ -51,7 +54,8 @@ def lock_cause(name: str, path: str, holder: Process) -> Cause:
     summary = (
         f"{name} waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds."
     )
-    return Cause(True, CheckedObject("path", path), summary, f"ps -fp {holder.pid}", (name,))
+    subject, command = CheckedObject("path", path), f"ps -fp {holder.pid}"
+    return Cause(True, subject, summary, command, (name,), check=FILE_LOCK.id)
 
 
 def own_wait(name: str, processes: Sequence[ProcessState]) -> Cause | None:
@@ -70,4 +74,5 @@ def own_wait(name: str, processes: Sequence[ProcessState]) -> Cause | None:
     else:
         return None
     command = shlex.join(("ps", "-o", "pid,stat,pcpu,etime,wchan:24", "-p", pids))
-    return Cause(False, CheckedObject("service", name), summary, command, (name,))
+    subject = CheckedObject("service", name)
+    return Cause(False, subject, summary, command, (name,), check=walk_causes.WAITING.id)

@@ -95,5 +95,43 @@ LOST_LISTENER = Check(
     restart_helps=True,
     is_reproduced=True,
 )
-WALK_CHECKS = (DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER)
+INVALID_CONFIGURATION = Check(
+    id="walk.configuration",
+    title="A service cannot start, because its configuration is invalid",
+    why="Every further start fails until the file is corrected.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    fault=FaultKind.CRASH,
+    cause="settings-refused",
+    opens_incident=False,
+    is_reproduced=True,
+)
+FILE_LOCK = Check(
+    id="walk.file_lock",
+    title="A service waits for the lock of a file that another process holds",
+    why="Its requests hang, also after a restart, until that process releases the lock.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    fault=FaultKind.LOCKED,
+    cause="locked",
+    opens_incident=False,
+    is_reproduced=True,
+)
+SECURITY_DENIAL = Check(
+    id="walk.denial",
+    title="SELinux or AppArmor denies a service an access",
+    why="The requests that need the access fail, and a restart does not change that.",
+    condition=_WALKED,
+    unit="",
+    permission="root",
+    cause="permission-denied",
+    opens_incident=False,
+    is_reproduced=True,
+)
+WALK_CHECKS = (
+    *(DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER),
+    *(INVALID_CONFIGURATION, FILE_LOCK, SECURITY_DENIAL),
+)
 CHECKS = (SITE_DOWN, SITE_CHANGED, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from engine.checks.host.read import cgroups
 from engine.checks.model import CheckedObject
+from engine.checks.sites import walk_causes
 from engine.host.processes import proc_text, process_tree, status_numbers
 from engine.host.units import read_unit
 from engine.walk.denials import parse_denials
@@ -66,16 +67,17 @@ def cgroup_cause(service: WalkedService) -> Cause | None:
         files = list(dict.fromkeys(it for own in frozen for it in own))
         summary = f"The processes of {name} are frozen by the cgroup {Path(files[0]).parent.name}."
         command = " && ".join(dict.fromkeys(_unfreeze_command(it, service) for it in files))
-        return Cause(True, subject, summary, command, (name,), True, is_repair=True)
+        return Cause(
+            True, subject, summary, command, (name,), True, walk_causes.SUSPENDED.id, is_repair=True
+        )
     for pid in service.pids[:1]:
         directory = cgroups.cgroup_of(pid, "memory")
         memory = cgroups.read_memory(name, directory)
         if memory.is_throttling and memory.used_bytes >= 0.9 * memory.limit_bytes:
             is_held = any("over_high" in proc_text(it, "wchan") for it in process_tree(pid))
             command = shlex.join(("cat", f"{directory}/memory.pressure"))
-            return Cause(
-                is_held, CheckedObject("limit", "memory"), memory.summary, command, (name,)
-            )
+            limit, kind = CheckedObject("limit", "memory"), walk_causes.THROTTLED.id
+            return Cause(is_held, limit, memory.summary, command, (name,), check=kind)
     return None
 
 

@@ -75,7 +75,7 @@ def test_a_private_path_that_is_merely_written_to_is_no_new_problem(path):
 
 
 @pytest.mark.parametrize(
-    ("path", "check"), [("/run/app", ""), ("/srv/app/key", "walk.missing_path")]
+    ("path", "check"), [("/run/app", "walk.runtime_path"), ("/srv/app/key", "walk.missing_path")]
 )
 def test_a_missing_path_that_a_start_creates_does_not_rule_out_a_restart(path, check):
     cause = path_cause("app", PathTest(PathProblem.MISSING, path), is_tied=True)

@@ -1,0 +1,139 @@
+"""The kinds of cause that a walk can name. No I/O.
+
+A confirmed cause in ``WALK_CHECKS`` becomes a finding of its own. Any other cause travels with
+the finding of its symptom: either it is only a suspicion, or another check or the service's manager
+reports the same problem.
+"""
+
+from collections.abc import Mapping
+
+from engine.checks.model import Check
+from engine.checks.sites.catalogue import WALK_CHECKS
+from engine.core.types import FaultKind
+
+
+def _kind(
+    name: str, title: str, why: str, fault: FaultKind, *, restart_helps: bool = False
+) -> Check:
+    return Check(
+        id=f"walk.{name}",
+        title=title,
+        why=why,
+        condition="A walk names it as the cause of a failing request.",
+        unit="",
+        fault=fault,
+        opens_incident=False,
+        restart_helps=restart_helps,
+    )
+
+
+KILLED = _kind(
+    "killed",
+    "A service was killed",
+    "A signal or the lack of memory has ended it.",
+    FaultKind.CRASH,
+    restart_helps=True,
+)
+STOPPED = _kind(
+    "stopped",
+    "A service was stopped",
+    "Nobody has started it again.",
+    FaultKind.CRASH,
+    restart_helps=True,
+)
+EXITED = _kind(
+    "exited",
+    "A service has exited without a logged error",
+    "Its manager's status is all that is known.",
+    FaultKind.CRASH,
+    restart_helps=True,
+)
+SUSPENDED = _kind(
+    "suspended",
+    "The processes of a service are suspended or frozen",
+    "It accepts connections, but answers none.",
+    FaultKind.HANG,
+    restart_helps=True,
+)
+THROTTLED = _kind(
+    "throttled",
+    "A memory limit slows a service down",
+    "The kernel holds its processes back until they use less memory.",
+    FaultKind.USED_UP,
+    restart_helps=True,
+)
+NO_LISTENER = _kind(
+    "no_listener",
+    "Nothing accepts connections on an address",
+    "Its server has ended or has moved, or the caller's setting is wrong.",
+    FaultKind.UNREACHABLE,
+    restart_helps=True,
+)
+UNREACHABLE = _kind(
+    "unreachable",
+    "A service cannot connect to another machine",
+    "That server is down, or the network path to it is broken.",
+    FaultKind.UNREACHABLE,
+)
+UNRESOLVED = _kind(
+    "unresolved",
+    "A service cannot resolve a host name",
+    "It can open no connection to that host.",
+    FaultKind.UNREACHABLE,
+)
+FILE_SYSTEM = _kind(
+    "file_system",
+    "A service writes to a file system that is full or read-only",
+    "Its writes fail until the file system is repaired.",
+    FaultKind.USED_UP,
+)
+RUNTIME_PATH = _kind(
+    "runtime_path",
+    "A temporary file or directory of a service is gone",
+    "A service usually creates such a path when it starts.",
+    FaultKind.ERRORS,
+    restart_helps=True,
+)
+CONFINED = _kind(
+    "confined",
+    "A service is denied an access that its user has",
+    "Its sandbox or a security module probably forbids the access.",
+    FaultKind.ERRORS,
+)
+WAITING = _kind(
+    "waiting",
+    "The workers of a service wait or are all busy",
+    "New requests get no worker.",
+    FaultKind.HANG,
+    restart_helps=True,
+)
+LOGGED_ERROR = _kind(
+    "logged_error",
+    "A service logs an error, or its files have just changed",
+    "No test has reproduced the failure, so this is the best lead.",
+    FaultKind.ERRORS,
+    restart_helps=True,
+)
+PROXY_RESPONSE = _kind(
+    "proxy_response",
+    "A proxy answers with a fixed error or a redirect loop",
+    "Its configuration keeps the requests from the application.",
+    FaultKind.ERRORS,
+)
+PAGE_FILE = _kind(
+    "page_file",
+    "A file that a proxy serves or needs is gone, incomplete or was unreadable",
+    "The proxy cannot deliver the page without it.",
+    FaultKind.ERRORS,
+)
+
+PROCESS_CAUSES = (KILLED, STOPPED, EXITED, SUSPENDED)
+"""The causes that a service's manager reports as well."""
+WALK_CAUSES: Mapping[str, Check] = {
+    it.id: it
+    for it in (
+        *(*WALK_CHECKS, *PROCESS_CAUSES, THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED),
+        *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
+    )
+}
+"""All kinds by id. A walk can also end at the finding of another check, and then has that id."""
