@@ -8,6 +8,7 @@ from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
 from engine.checks.mapping.collectors import MapCollector, MapExtension
 from engine.checks.network.collectors import NetworkCollector
+from engine.checks.plugins.read.plugin import PluginCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.synthetic.collectors import (
@@ -43,6 +44,7 @@ def machine_collectors(
         yield from host_collectors(config.expendable)
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
+    yield from map(PluginCollector, config.command)
     access_logs = TrafficCollector(config.traffic, traffic)
     state_dir, sockets = synthetic.state_dir if synthetic else None, SocketCollector()
     if services:

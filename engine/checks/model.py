@@ -16,6 +16,8 @@ MAX_FINDINGS = 128
 """Maximum number of findings in one machine's report. The least severe ones are dropped."""
 MAX_ROUTES = 32
 """Maximum number of routes in one machine's report."""
+MAX_MEASUREMENTS = 32
+"""Maximum number of a plugin's values in one finding."""
 MAX_TEXT_CHARS = 400
 """Maximum length of a finding's summary or command. Both contain text from monitored systems."""
 
@@ -111,6 +113,17 @@ class SessionTarget(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """``postgres`` or ``mysql``, which decides the statement that ends a session."""
 
 
+class Measurement(msgspec.Struct, frozen=True):
+    """One item of a Nagios plugin's performance data. Its texts are untrusted."""
+
+    label: str
+    value: float
+    unit: str = ""
+    warning: str = ""
+    """The plugin's threshold, as a range such as ``10`` or ``5:20``."""
+    critical: str = ""
+
+
 class WalkedCause(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The cause at which a walk has ended. Its texts can quote a redacted log line."""
 
@@ -179,6 +192,7 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
     walk: RequestWalk | None = None
     """The data from which ``chain`` was printed. A node of an earlier release sends none."""
+    measurements: tuple[Measurement, ...] = ()
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
 
+from msgspec import to_builtins
+
 from engine.checks.coverage import coverage_of
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
@@ -75,6 +77,7 @@ def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, objec
                 "summary": it.summary,
                 "why": CHECKS[it.check].why,
                 "details": it.details,
+                "measurements": to_builtins(it.measurements),
                 "next_command": it.next_command,
             }
             for it in report.findings

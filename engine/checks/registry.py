@@ -6,6 +6,7 @@ from engine.checks.datastores.catalogue import CHECKS as DATASTORE_CHECKS
 from engine.checks.host.catalogue import CHECKS as HOST_CHECKS
 from engine.checks.model import Check
 from engine.checks.network.catalogue import CHECKS as NETWORK_CHECKS
+from engine.checks.plugins.findings import CHECKS as PLUGIN_CHECKS
 from engine.checks.sites.catalogue import CHECKS as SITE_CHECKS
 from engine.checks.synthetic.catalogue import CHECKS as SYNTHETIC_CHECKS
 from engine.checks.traffic.catalogue import CHECKS as TRAFFIC_CHECKS
@@ -17,6 +18,7 @@ GROUPS: Mapping[str, tuple[Check, ...]] = {
     "Host and containers": HOST_CHECKS,
     "Other hosts and the network": NETWORK_CHECKS,
     "Data stores": DATASTORE_CHECKS,
+    "Your own checks": PLUGIN_CHECKS,
 }
 """The checks under each heading of the reference page."""
 CHECKS: Mapping[str, Check] = {it.id: it for group in GROUPS.values() for it in group}

@@ -7,6 +7,7 @@ import msgspec
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.host.cleanup import directory_objection
 from engine.checks.model import CheckFinding
+from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.registry import CHECKS
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.synthetic.settings import (
@@ -48,6 +49,8 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether to map the machine, and to check the sites, ports and external dependencies on that map."""
     share_diagnostics: bool = True
     """On a node: whether the engine may ask for redacted log lines, sessions, requests, processes and walks."""
+    command: tuple[CommandCheckConfig, ...] = ()
+    """Nagios plugins to run."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check, a repeated name and an invalid address."""
@@ -56,6 +59,7 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
         require_distinct("flow", [it.name for it in self.flow])
         require_distinct("heartbeat", [it.name for it in self.heartbeat])
+        require_distinct("command", [it.name for it in self.command])
         _, port = host_and_port("heartbeat_listen", self.heartbeat_listen)
         if not self.heartbeat_listen.endswith(f":{port}") or "/" in self.heartbeat_listen:
             raise ValueError(

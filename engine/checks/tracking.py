@@ -191,6 +191,9 @@ class ReportBuilder:
             chain=_limited(finding.chain),
             walk=_limited_walk(finding.walk),
             details=tuple(self._text(it, kept) for it in finding.details[:MAX_DETAILS]),
+            measurements=tuple(
+                replace(it, label=self._text(it.label)) for it in finding.measurements
+            ),
             cleanups=tuple(
                 replace(it, lines=tuple(map(self._text, it.lines))) for it in finding.cleanups
             ),

@@ -15,6 +15,7 @@ import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.changes.settings import ChangesConfig
+from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
@@ -68,6 +69,7 @@ R = TypeVar(
     "MetricLimitConfig",
     "ProbeConfig",
     CertificateConfig,
+    CommandCheckConfig,
     FlowConfig,
     HeartbeatConfig,
     UserAction,
@@ -389,6 +391,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
             _settings_error(settings, manifest)
             or _expectation_error(settings)
             or _action_error(settings)
+            or _plugin_error(settings)
         )
     except Malformed as error:
         objection = str(error)
@@ -486,6 +489,7 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
         checks=msgspec.structs.replace(
             settings.checks,
             certificate=tuple(map(row, settings.checks.certificate)),
+            command=tuple(map(row, settings.checks.command)),
             flow=tuple(map(row, settings.checks.flow)),
             heartbeat=tuple(map(row, settings.checks.heartbeat)),
         ),
@@ -528,6 +532,13 @@ def _action_error(settings: EngineSettings) -> str:
     return ""
 
 
+def _plugin_error(settings: EngineSettings) -> str:
+    for check in settings.checks.command:
+        if objection := objection_to(check.run):
+            return f"checks.command {check.name!r}: run: {objection}"
+    return ""
+
+
 def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
     named = [
         *settings.resources,
@@ -536,6 +547,7 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
         *settings.expect,
         *settings.changes.files,
         *(it.service for it in settings.checks.certificate if it.service),
+        *(it.service for it in settings.checks.command if it.service),
         *(it.service for it in settings.checks.flow if it.service),
         *(it.service for it in settings.checks.heartbeat if it.service),
         *(log.service for log in settings.log),

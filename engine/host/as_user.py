@@ -117,6 +117,7 @@ def run_as(
     variables: Mapping[str, str] | None = None,
     stdin: bytes = b"",
     umask: int = 0o022,
+    max_bytes: int | None = None,
 ) -> "subprocess.CompletedProcess[bytes]":
     """Run a program as ``user``. It gets none of this process's variables.
 
@@ -140,7 +141,7 @@ def run_as(
         raise PermissionError(errno.EPERM, "The user cannot be changed") from None
     with process:
         try:
-            output, errors = _exchange(process, stdin, timeout_s)
+            output, errors = _exchange(process, stdin, timeout_s, max_bytes or MAX_OUTPUT_BYTES)
             return subprocess.CompletedProcess(argv, process.wait(timeout_s), output, errors)
         except subprocess.TimeoutExpired:
             raise TimeoutError(f"{argv[0]} did not end within {timeout_s:g} s") from None
@@ -155,7 +156,9 @@ def _become(user: User) -> None:
     os.setuid(user.uid)
 
 
-def _exchange(process: "subprocess.Popen[bytes]", stdin: bytes, timeout_s: float) -> list[bytes]:
+def _exchange(
+    process: "subprocess.Popen[bytes]", stdin: bytes, timeout_s: float, max_bytes: int
+) -> list[bytes]:
     """Send a program its input, and return its output and its errors within their size limit."""
     assert process.stdin is not None
     received = {it.fileno(): bytearray() for it in (process.stdout, process.stderr) if it}
@@ -178,7 +181,7 @@ def _exchange(process: "subprocess.Popen[bytes]", stdin: bytes, timeout_s: float
                     received[key.fd] += block
                 else:
                     selector.unregister(key.fd)
-            if sum(map(len, received.values())) > MAX_OUTPUT_BYTES:
+            if sum(map(len, received.values())) > max_bytes:
                 raise OSError(errno.EFBIG, "The program's output is too large")
     return [bytes(it) for it in received.values()]
 

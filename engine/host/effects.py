@@ -19,6 +19,7 @@ class Effect(StrEnum):
     FAILED_LOGIN = "a failed login of that account"
     PAUSE = "a short pause of the process"
     AS_CONFIGURED = "whatever the configured request does"
+    AS_PROGRAMMED = "whatever the plugin does"
     CHANGE = "a change, to which you have agreed"
 
 
@@ -70,6 +71,12 @@ class SandboxTest(ActiveTest):
     """The programs of services that may run, and only in a sandbox."""
 
     CONFIGURATION = "a server's test of its configuration, in a sandbox", Effect.NONE
+
+
+class PluginTest(ActiveTest):
+    """The user's own programs that may run, and never as root."""
+
+    PLUGIN = "a plugin in `[[checks.command]]`, without root", Effect.AS_PROGRAMMED
 
 
 _PROGRAMS = {

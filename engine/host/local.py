@@ -6,6 +6,7 @@ Each method that a target can notice requires a test from ``effects.py``. The im
 
 import asyncio
 import errno
+import os
 import socket
 import ssl
 from collections import Counter
@@ -18,6 +19,7 @@ from engine.host.effects import (
     ConnectionTest,
     Effect,
     LoginTest,
+    PluginTest,
     ProgramTest,
     RequestTest,
     SandboxTest,
@@ -43,6 +45,9 @@ __all__ = [
     "ProgramOutput",
     "Resolution",
 ]
+
+MAX_PLUGIN_BYTES = 1 << 20
+"""A plugin that prints more is killed."""
 
 
 class ProgramOutput(NamedTuple):
@@ -214,6 +219,18 @@ class LocalHost:
             raise PermissionError(errno.EPERM, f"{''.join(argv[:1])} is no declared tool")
         self.counts[test] += 1
         done = run_as(user, argv, timeout_s, variables=variables, stdin=stdin)
+        return ProgramOutput(done.returncode, done.stdout, done.stderr)
+
+    def run_plugin(self, argv: Sequence[str], user: User | None, timeout_s: float) -> ProgramOutput:
+        """Run a program that the settings name, as ``user`` or else as this process's user.
+
+        Raises:
+            OSError: It would run as root, cannot start, prints too much or does not end in time.
+        """
+        if not (os.geteuid() or (user and user.uid)):
+            raise PermissionError(errno.EPERM, "a plugin never runs as root")
+        self.counts[PluginTest.PLUGIN] += 1
+        done = run_as(user, argv, timeout_s, max_bytes=MAX_PLUGIN_BYTES)
         return ProgramOutput(done.returncode, done.stdout, done.stderr)
 
 

@@ -63,7 +63,7 @@ def require_distinct(key: str, names: Sequence[str]) -> None:
             raise ValueError(f"{key}: {name!r} is listed twice. Rename or remove one")
 
 
-def _require_name(name: str) -> None:
+def require_name(name: str) -> None:
     if not name.strip() or not name.isprintable() or len(name) > 64:
         raise ValueError(f"name: {name!r} is not a name. Use 1 to 64 printable characters")
 
@@ -202,7 +202,7 @@ class FlowConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         """Validate the flow, and require that each placeholder has a value when its step runs."""
-        _require_name(self.name)
+        require_name(self.name)
         _require_absolute("ca_file", self.ca_file)
         _require_url("url", self.url, "")
         duration_ms("timeout", self.timeout)
@@ -266,7 +266,7 @@ class HeartbeatConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         """Validate the name, the durations and the pattern."""
-        _require_name(self.name)
+        require_name(self.name)
         _require_absolute("files", self.files)
         _ = self.period_ms, self.grace_ms, self.critical_after_ms
         if "**" in self.files:

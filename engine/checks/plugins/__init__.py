@@ -1,0 +1,1 @@
+"""Checks that users add as Nagios plugins."""

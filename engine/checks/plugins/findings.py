@@ -1,0 +1,58 @@
+"""Turns the result of a Nagios plugin into a finding. No I/O."""
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.model import (
+    Check,
+    CheckedObject,
+    CheckFinding,
+    CheckRole,
+    FindingSeverity,
+    Measurement,
+)
+from engine.checks.plugins.output import PluginOutput
+from engine.checks.plugins.settings import CommandCheckConfig
+
+MAX_TEXT_LINES = 4
+_SEVERITIES = {0: FindingSeverity.INFO, 1: FindingSeverity.WARNING, 2: FindingSeverity.CRITICAL}
+_STATES = {0: "passes", 1: "warns", 2: "is critical"}
+
+RESULT = Check(
+    id="command.result",
+    title="One of your own checks reports a problem",
+    why="You have listed its plugin in `[[checks.command]]`.",
+    condition="Critical if the plugin exits with 2, a warning if it exits with 1, and information "
+    "if it exits with 0. In a running instance, a new problem counts once it has repeated after 5 s.",
+    unit="",
+    permission="root, to run the plugin as another user",
+    role=CheckRole.SYMPTOM,
+)
+CHECKS = (RESULT,)
+
+
+def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutput) -> CheckFinding:
+    """Return the finding for a plugin that has ended.
+
+    Raises:
+        CheckUnavailableError: The exit code states no result.
+    """
+    status = output.status.rstrip(".") or "the plugin printed nothing"
+    if exit_code not in _SEVERITIES:
+        how = f"exit code {exit_code}" if exit_code > 0 else f"signal {-exit_code}"
+        raise CheckUnavailableError(f"The result is unknown ({how}): {status}.")
+    # The arguments can hold a password, so the finding has no command that repeats them.
+    return CheckFinding(
+        check=RESULT.id,
+        severity=_SEVERITIES[exit_code],
+        object=CheckedObject("command", check.name),
+        service=check.service,
+        summary=f"The check {check.name} {_STATES[exit_code]}: {status}.",
+        value=exit_code,
+        details=(*output.lines[:MAX_TEXT_LINES], *map(_described, output.measurements)),
+        measurements=output.measurements,
+    )
+
+
+def _described(it: Measurement) -> str:
+    limits = (("warning", it.warning), ("critical", it.critical))
+    listed = ", ".join(f"{name} {limit}" for name, limit in limits if limit)
+    return f"{it.label}: {it.value:.15g} {it.unit}".rstrip() + (listed and f" ({listed})")

@@ -1,0 +1,1 @@
+"""The part of the plugin checks that does I/O."""

@@ -1,0 +1,71 @@
+"""The collector that runs one Nagios plugin."""
+
+import os
+import time
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
+from engine.checks.model import CheckFinding, FindingSeverity
+from engine.checks.plugins.findings import RESULT, plugin_finding
+from engine.checks.plugins.output import parse_output
+from engine.checks.plugins.settings import CommandCheckConfig
+from engine.checks.synthetic.settings import duration_ms
+from engine.host.local import HOST
+from engine.host.users import NOBODY, User, user_with_name
+
+RETRY_DELAY_S = 5.0
+"""The wait before a new problem is tested again. A restart of a service usually ends within it."""
+
+
+class PluginCollector(Collector):
+    """Runs a plugin, and once more if its result has become worse."""
+
+    checks = (RESULT.id,)
+
+    def __init__(self, check: CommandCheckConfig, retry_delay_s: float = RETRY_DELAY_S) -> None:
+        """Set up ``check`` without running it."""
+        self.name, self.service = f"command {check.name}", check.service
+        # A plugin may be expensive, so an incident does not make it run more often.
+        self.interval_s = self.deep_interval_s = duration_ms("interval", check.interval) / 1_000
+        self._limit_s = duration_ms("timeout", check.timeout) / 1_000
+        self.timeout_s = 2 * self._limit_s + retry_delay_s + 10
+        self._check, self._retry_delay_s = check, retry_delay_s
+        self._severity = FindingSeverity.INFO
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Run the plugin, and return its result as one finding."""
+        finding = self._run()
+        if finding.severity > self._severity and not context.once:
+            time.sleep(self._retry_delay_s)
+            finding = min(self._run(), finding, key=lambda it: it.severity)
+        self._severity = finding.severity
+        return CollectorResult((finding,))
+
+    def _run(self) -> CheckFinding:
+        check, user = self._check, self._user()
+        try:
+            done = HOST.run_plugin(check.run, user, self._limit_s)
+        except TimeoutError:
+            raise CheckUnavailableError(
+                f"The plugin was killed after {check.timeout}. Raise its timeout if that is too short."
+            ) from None
+        except PermissionError:
+            who = check.user or ("this user" if user is None else "nobody")
+            raise CheckUnavailableError(
+                f"{who} cannot run {check.run[0]}. Correct its permissions, or set another user."
+            ) from None
+        except OSError as error:
+            raise CheckUnavailableError(f"{check.run[0]} failed: {error.strerror}.") from None
+        text = (done.stdout.strip() or done.stderr).decode(errors="replace")
+        return plugin_finding(check, done.returncode, parse_output(text))
+
+    def _user(self) -> User | None:
+        """Return the user to change to, or None if this process has no root to give up."""
+        name, own = self._check.user, os.geteuid()
+        if not name:
+            return None if own else NOBODY
+        if (user := user_with_name(name)) is None or not user.uid:
+            what = "does not exist" if user is None else "has the rights of root"
+            raise CheckUnavailableError(f"The user {name} {what}. Name another user.")
+        if own not in (0, user.uid):
+            raise CheckUnavailableError(f"Only root can run a plugin as {name}.", "root")
+        return user

@@ -1,0 +1,161 @@
+"""Nagios plugins as checks, with Debian's monitoring-plugins and with small scripts."""
+
+import os
+import socket
+import tempfile
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from engine.checks.collector import CheckContext, CheckUnavailableError
+from engine.checks.collectors import machine_collectors
+from engine.checks.model import FindingSeverity, Measurement
+from engine.checks.plugins.output import parse_output
+from engine.checks.plugins.read.plugin import PluginCollector
+from engine.checks.plugins.settings import CommandCheckConfig
+from engine.checks.printing import report_data
+from engine.checks.runner import CheckScheduler
+from engine.checks.settings import ChecksConfig
+from engine.config.loader import read_settings
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.procfs.read import read_process_state
+from engine.host.local import HOST
+from engine.telemetry.log_redaction import redact_example
+from tests.until import until
+
+PLUGINS = Path("/usr/lib/nagios/plugins")
+debian = pytest.mark.skipif(not PLUGINS.is_dir(), reason="needs monitoring-plugins-basic")
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
+
+
+def result_of(*argv, **fields):
+    collector = PluginCollector(CommandCheckConfig("own", tuple(map(str, argv)), **fields))
+    [finding] = collector.collect(CheckContext(now_ms=1, once=True)).findings
+    return finding
+
+
+@pytest.fixture
+def shared():
+    with tempfile.TemporaryDirectory() as name:
+        Path(name).chmod(0o1777)
+        yield Path(name)
+
+
+@debian
+@pytest.mark.parametrize(("code", "severity"), list(enumerate(FindingSeverity)))
+def test_the_exit_code_gives_the_severity(code, severity):
+    finding = result_of(PLUGINS / "check_dummy", code, "the text", service="shop")
+    assert (finding.severity, finding.service) == (severity, "shop")
+    assert "the text" in finding.summary
+
+
+@debian
+def test_a_port_is_checked_with_its_response_time():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        argv = (PLUGINS / "check_tcp", "-H", "127.0.0.1", "-p", server.getsockname()[1])
+        [time] = (working := result_of(*argv)).measurements
+    assert (working.severity, time.label, time.unit) == (FindingSeverity.INFO, "time", "s")
+    assert result_of(*argv).severity is FindingSeverity.CRITICAL
+
+
+@debian
+def test_a_usage_error_is_no_result():
+    with pytest.raises(CheckUnavailableError, match=r"unknown \(exit code 3\)"):
+        result_of(PLUGINS / "check_load", "--no-such-option")
+
+
+@pytest.mark.parametrize(
+    ("script", "reason"),
+    [("exit 127", "exit code 127"), ("kill -9 $$", "signal 9"), ("yes", "too large")],
+)
+def test_a_plugin_that_breaks_is_not_checked(script, reason):
+    with pytest.raises(CheckUnavailableError, match=reason):
+        result_of("/bin/sh", "-c", script)
+
+
+async def test_a_plugin_that_hangs_is_killed_with_its_children(shared):
+    with pytest.raises(CheckUnavailableError, match="killed after 2s"):
+        result_of("/bin/sh", "-c", f"sleep 600 & echo $! >{shared}/pid; wait", timeout="2s")
+    pid = int((shared / "pid").read_text())
+    await until(lambda: read_process_state(pid) in (None, "Z"))
+
+
+@as_root
+def test_a_plugin_gets_neither_root_nor_the_variables_of_the_instance(monkeypatch):
+    monkeypatch.setenv("SLACK_TOKEN", "private")
+    script = 'echo "$(id -u) $(id -G) [$SLACK_TOKEN]"'
+    assert result_of("/bin/sh", "-c", script).summary.endswith(": 65534 65534 [].")
+    assert result_of("/usr/bin/id", "-un", user="daemon").summary.endswith(": daemon.")
+    with pytest.raises(CheckUnavailableError, match="rights of root"):
+        result_of("/usr/bin/id", user="00")
+    with pytest.raises(PermissionError):
+        HOST.run_plugin(["/usr/bin/id"], None, 10)
+
+
+def test_a_new_problem_counts_only_if_it_repeats(shared):
+    script = f"set -- $(cat {shared}/codes); code=$1; shift; echo $@ >{shared}/codes; exit $code"
+    result_of("/bin/sh", "-c", f"echo 2 0 2 2 2 0 >{shared}/codes")
+    collector = PluginCollector(CommandCheckConfig("own", ("/bin/sh", "-c", script)), 0)
+    runs = [collector.collect(CheckContext(now_ms=1)).findings[0].value for _ in range(4)]
+    assert runs == [0, 2, 2, 0]
+
+
+async def test_the_report_has_the_performance_data_and_no_secret():
+    secret = "ghp_" + "aB3dE6gH9" * 4
+    script = f"echo 'slow for {secret} | wait=2.5s;1;5 {secret}=1'; exit 1"
+    config = ChecksConfig(host=False, command=(CommandCheckConfig("q", ("/bin/sh", "-c", script)),))
+    scheduler = CheckScheduler(
+        lambda services: machine_collectors(services, config, None),
+        tuple,
+        SystemClock(),
+        redact_example,
+    )
+    data = report_data(await scheduler.run_once(), [])
+    expected = {"label": "wait", "value": 2.5, "unit": "s", "warning": "1", "critical": "5"}
+    assert (data["status"], data["findings"][0]["measurements"][0]) == ("warning", expected)
+    assert secret not in str(data)
+
+
+def test_output_of_several_lines_is_split_into_text_and_data():
+    text = (
+        "\ufeffDISK OK \x1b[1m| /=26MB;59:;@10:20;0;60\r\n/ is fine\r\n"
+        "/boot is fine | 'it''s free'=0,5% gone=U\r\nbroken big=1e999 rate=-1.5e3c\r\n"
+    )
+    assert parse_output(text) == (
+        "DISK OK  [1m",
+        ("/ is fine", "/boot is fine"),
+        (
+            Measurement("/", 26, "MB", "59:", "@10:20"),
+            Measurement("it's free", 0.5, "%"),
+            Measurement("rate", -1500, "c"),
+        ),
+    )
+
+
+@settings(derandomize=True, max_examples=200, deadline=None)
+@given(st.text("a1'=;|., e-\n\0", max_size=60))
+def test_any_output_gives_printable_lines(text):
+    status, lines, measurements = parse_output(text)
+    assert "".join((status, *lines, *(it.label + it.unit for it in measurements))).isprintable()
+
+
+@pytest.mark.parametrize(
+    ("keys", "error"),
+    [
+        ('run = ["check_load"]', "not an absolute path"),
+        ('run = ["/no/such/plugin"]', "no such file"),
+        ("run = []", "not a command"),
+        ('run = ["/bin/true"]\nuser = "root"', "never runs as root"),
+        ('run = ["/bin/true"]\ntimeout = "1h"', "too long"),
+        ('run = ["/bin/true"]\nservice = "other"', "'other' is not in"),
+    ],
+)
+def test_invalid_settings_are_rejected(tmp_path, keys, error):
+    path = tmp_path / "settings.toml"
+    service = '[[service]]\nname = "shop"\nhealth = "tcp://127.0.0.1:1"\n'
+    path.write_text(f'{service}[[checks.command]]\nname = "own"\n{keys}\n')
+    with pytest.raises(Malformed, match=error):
+        read_settings(path)
