@@ -1,8 +1,10 @@
 """The types that all checks share: definitions, findings and reports. No I/O."""
 
+from collections.abc import Callable
 from enum import IntEnum, StrEnum
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.reachability import PathProbe
@@ -16,6 +18,8 @@ MAX_FINDINGS = 128
 """Maximum number of findings in one machine's report. The least severe ones are dropped."""
 MAX_ROUTES = 32
 """Maximum number of routes in one machine's report."""
+MAX_HOPS = 10
+"""Maximum number of a walk's lines in one finding. The first and the last ones are kept."""
 MAX_MEASUREMENTS = 32
 """Maximum number of a plugin's values in one finding."""
 MAX_TEXT_CHARS = 400
@@ -150,6 +154,19 @@ class RequestWalk(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     failing_hop: str = ""
     """The last test that has failed."""
     cause: WalkedCause | None = None
+
+
+def with_texts(walk: RequestWalk, edit: Callable[[str], str]) -> RequestWalk:
+    """Return ``walk`` with ``edit`` applied to each of its sentences. A command is never changed."""
+    cause = walk.cause and replace(
+        walk.cause, statement=edit(walk.cause.statement), evidence=edit(walk.cause.evidence)
+    )
+    if cause and not (
+        len(cause.next_command) <= MAX_TEXT_CHARS and cause.next_command.isprintable()
+    ):
+        cause = replace(cause, next_command="", is_repair=False)
+    hops = walk.hops if len(walk.hops) <= MAX_HOPS else (walk.hops[0], *walk.hops[1 - MAX_HOPS :])
+    return RequestWalk(hops=tuple(map(edit, hops)), failing_hop=edit(walk.failing_hop), cause=cause)
 
 
 class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

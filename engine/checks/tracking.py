@@ -19,6 +19,7 @@ from engine.checks.model import (
     RequestTotals,
     RequestWalk,
     RouteReading,
+    with_texts,
 )
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
@@ -222,17 +223,7 @@ def _limited_line(text: str) -> str:
 
 
 def _limited_walk(walk: RequestWalk | None) -> RequestWalk | None:
-    if walk is None:
-        return None
-    cause = walk.cause and replace(
-        walk.cause,
-        object=replace(walk.cause.object, name=_limited_line(walk.cause.object.name)),
-        statement=_limited_line(walk.cause.statement),
-        evidence=_limited_line(walk.cause.evidence),
-    )
-    return RequestWalk(
-        hops=_limited(walk.hops), failing_hop=_limited_line(walk.failing_hop), cause=cause
-    )
+    return walk and with_texts(walk, _limited_line)
 
 
 def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:

@@ -6,6 +6,8 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from engine.changes.verdicts.blame import Suspicion, change_evidence, cited_change
+from engine.checks.model import Check
+from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.state_machine import cause_status
 from engine.core.types import (
     MAX_TEXT,
@@ -13,18 +15,21 @@ from engine.core.types import (
     CitationKind,
     Hypothesis,
     HypothesisEvidence,
+    ServiceName,
     SignalId,
     SignalKind,
 )
 from engine.diagnosis.citations import cited_id
 from engine.diagnosis.direct_causes import DirectCause
-from engine.diagnosis.model import Decision
+from engine.diagnosis.model import Candidate, Decision, Mechanism, Strength
 from engine.diagnosis.service_ranking import MAX_EVIDENCE, MAX_HYPOTHESES, MIN_PERMILLE
 
 BLAMED_PERMILLE = 970
 CONFIRMED_PERMILLE = cause_status.CONFIRMED_PERMILLE
 SUSPECTED_PERMILLE = 840
 """The probability of a finding that may be an effect. The diagnosis then waits briefly for more."""
+WALKED_PERMILLE = 600
+"""The probability of a cause that a walk only suspects."""
 FINDING_WEIGHT = 9_000
 MAX_CITED_CHANGES = 4
 
@@ -32,6 +37,8 @@ MAX_CITED_CHANGES = 4
 def hypotheses_of(decision: Decision) -> tuple[Hypothesis, ...]:
     """Return the causes as hypotheses, most probable first. A machine's fault has no hypothesis."""
     hypotheses = tuple(it.hypothesis for it in decision.causes if it.hypothesis is not None)
+    if decision.causes and decision.causes[0].mechanism is Mechanism.WALK:
+        hypotheses = _led_by(_walk_hypothesis(decision.causes[0], hypotheses), hypotheses)
     if (cause := decision.direct_cause) is not None and cause.service:
         hypotheses = _led_by(finding_hypothesis(cause, hypotheses), hypotheses)
     if decision.causes and (deployment := decision.causes[0].deployment) is not None:
@@ -41,14 +48,25 @@ def hypotheses_of(decision: Decision) -> tuple[Hypothesis, ...]:
 
 def finding_hypothesis(cause: DirectCause, ranked: Sequence[Hypothesis] = ()) -> Hypothesis:
     """Return the hypothesis of a finding, with the evidence that ``ranked`` has for its service."""
-    check = cause.finding.check
+    permille = CONFIRMED_PERMILLE if cause.is_confirmed else SUSPECTED_PERMILLE
+    return _check_hypothesis(cause.finding.check, cause.service, permille, ranked)
+
+
+def _walk_hypothesis(cause: Candidate, ranked: Sequence[Hypothesis]) -> Hypothesis:
+    permille = SUSPECTED_PERMILLE if cause.strength is Strength.CONFIRMED else WALKED_PERMILLE
+    return _check_hypothesis(WALK_CAUSES[cause.cause], cause.service, permille, ranked)
+
+
+def _check_hypothesis(
+    check: Check, service: ServiceName, permille: int, ranked: Sequence[Hypothesis]
+) -> Hypothesis:
     shown = HypothesisEvidence(
-        SignalId(cause.service, SignalKind.EVENTS),
+        SignalId(service, SignalKind.EVENTS),
         FINDING_WEIGHT,
         check.title[:MAX_TEXT],
         Citation(CitationKind.CHECK, check.id),
     )
-    evidence = next((it.evidence for it in ranked if it.service == cause.service), ())
+    evidence = next((it.evidence for it in ranked if it.service == service), ())
     # A log line about another cause may be left over from an earlier incident.
     supporting = (
         it
@@ -56,8 +74,7 @@ def finding_hypothesis(cause: DirectCause, ranked: Sequence[Hypothesis] = ()) ->
         if cited_id(it, CitationKind.CHECK) != check.id
         and cited_id(it, CitationKind.LOG) in ("", check.cause)
     )
-    permille = CONFIRMED_PERMILLE if cause.is_confirmed else SUSPECTED_PERMILLE
-    return Hypothesis(cause.service, check.fault, permille, (shown, *supporting)[:MAX_EVIDENCE])
+    return Hypothesis(service, check.fault, permille, (shown, *supporting)[:MAX_EVIDENCE])
 
 
 def change_hypothesis(deployment: Suspicion, ranked: Sequence[Hypothesis] = ()) -> Hypothesis:

@@ -7,6 +7,8 @@ the other mechanisms: ``engine.diagnosis.rules`` compares their candidates.
 from collections.abc import Callable, Iterator
 
 from engine.changes.verdicts.blame import Standing
+from engine.checks.sites.walk_causes import WALK_CAUSES
+from engine.consensus.cluster.finding_refs import object_name
 from engine.core.types import CitationKind, FaultKind, Hypothesis, ServiceName
 from engine.diagnosis.citations import citation_of
 from engine.diagnosis.direct_causes import explains, onset_fits, shares_machine
@@ -110,6 +112,30 @@ def overloads(evidence: Evidence) -> Iterator[Candidate]:
             yield _from_finding(Mechanism.OVERLOAD, it, ServiceName(""), strength)
 
 
+def walks(evidence: Evidence) -> Iterator[Candidate]:
+    """Yield the causes at which the walks of the outage's sites or services have ended."""
+    outage, found = evidence.outage, dict[tuple[str, str, str], Candidate]()
+    reported = {(it.check.id, it.service) for it in evidence.findings}
+    for it in _critical(evidence):
+        cause = it.walked_cause
+        is_own = it.site in outage.sites if outage.sites else it.service in outage.services
+        if cause is None or cause.check not in WALK_CAUSES or not (is_own and cause.services):
+            continue
+        service, subject = ServiceName(cause.services[0]), cause.object
+        if evidence.manifest.spec(service) is not None and (cause.check, service) not in reported:
+            name = f"{subject.kind} {object_name(subject.kind, subject.name)}"
+            found[cause.check, service, name] = Candidate(
+                mechanism=Mechanism.WALK,
+                cause=cause.check,
+                service=service,
+                fault=WALK_CAUSES[cause.check].fault,
+                strength=Strength.CONFIRMED if cause.is_confirmed else Strength.SUSPECTED,
+                object=name,
+                onset_ms=it.onset_ms,
+            )
+    yield from sorted(found.values(), key=lambda it: (-it.strength, it.service, it.cause))
+
+
 def ranked_services(evidence: Evidence) -> Iterator[Candidate]:
     """Yield this agent's own ranking if it has one, and otherwise the ledger's diagnosis."""
     for it in evidence.agreed if evidence.ranking is None else evidence.ranking.hypotheses:
@@ -159,7 +185,7 @@ def symptoms(evidence: Evidence) -> Iterator[Candidate]:
 
 MECHANISMS: tuple[Callable[[Evidence], Iterator[Candidate]], ...] = (
     *(changes, findings, logged_warnings, threats, overloads),
-    *(ranked_services, processes, logged_causes, symptoms),
+    *(walks, ranked_services, processes, logged_causes, symptoms),
 )
 """All mechanisms, in the order of ``Mechanism``. Each yields its most likely candidate first."""
 

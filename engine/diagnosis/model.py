@@ -23,6 +23,8 @@ class Mechanism(StrEnum):
     """A finding that opened the incident before anything failed, and that shows its own fix."""
     OVERLOAD = "overload"
     """A host that is short of CPU or of disk throughput."""
+    WALK = "walk"
+    """The cause at which the walk along a failing request has ended, unless that is a finding."""
     RANKING = "ranking"
     """The statistical ranking of services, from calls, metrics, logs and orchestrators."""
     PROCESS = "process"

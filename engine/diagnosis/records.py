@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from engine.core.types import MAX_TEXT, FactsRecorded, IncidentKey, RecordedFact
 from engine.diagnosis.hypotheses import hypotheses_of
-from engine.diagnosis.model import Candidate, Decision, Objection, Wait
+from engine.diagnosis.model import Candidate, Decision, Mechanism, Objection, Wait
 
 CANDIDATE, WAIT = "diagnosis-candidate", "diagnosis-wait"
 RECORD_KINDS = frozenset({CANDIDATE, WAIT})
@@ -47,9 +47,15 @@ def candidate_records(
         yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(values))
     if decision.symptom is not None:
         yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(_values(decision.symptom, None)))
-    for objection in decision.ruled_out[:MAX_RULED_OUT]:
+    for objection in [it for it in decision.ruled_out if not _is_restated(it)][:MAX_RULED_OUT]:
         values = _values(objection.candidate, objection) | {"strength": "ruled-out"}
         yield FactsRecorded(CANDIDATE, now_ms, incident, _facts(values))
+
+
+def _is_restated(objection: Objection) -> bool:
+    """Check for a walk's cause whose service another candidate blames too, so that it is not refuted."""
+    walked, by = objection.candidate, objection.by
+    return walked.mechanism is Mechanism.WALK and by is not None and by.service == walked.service
 
 
 def _values(candidate: Candidate, objection: Objection | None) -> dict[str, str | int]:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH, SECURITY_DENIAL
+from engine.checks.sites.walk_causes import EXITED, NO_LISTENER
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.state_machine.cause_status import is_specific
@@ -22,7 +23,7 @@ from engine.diagnosis.direct_causes import (
 )
 from engine.diagnosis.incident_evidence import Evidence
 from engine.diagnosis.model import FINDING_MECHANISMS, Candidate, Mechanism, Strength
-from engine.diagnosis.revision import SURE_PERMILLE
+from engine.diagnosis.revision import BUSY_WORKERS, SURE_PERMILLE
 from engine.diagnosis.timing import LEAD_MS, SETTLE_MS
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
@@ -196,9 +197,24 @@ def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) ->
     return is_fault and other.service in needed
 
 
+def _outranks_walk(walked: Candidate, ranked: Candidate, evidence: Evidence) -> bool:
+    """Check for a top suspect that is more than a caller which meets the walk's cause."""
+    hypotheses = evidence.agreed if evidence.ranking is None else evidence.ranking.hypotheses
+    if ranked.hypothesis != hypotheses[0]:
+        return False
+    # A data store also logs the errors of its clients, so a logged error alone moves no blame.
+    is_tested = walked.strength is Strength.CONFIRMED or walked.cause in (NO_LISTENER.id, EXITED.id)
+    is_symptom = ranked.fault in _CALLERS_FAULTS and ranked.cause in (ranked.fault, *_CALLERS_LOGS)
+    callees = with_dependencies((ranked.service,), evidence.manifest) - {ranked.service}
+    is_passed = walked.service in callees and not evidence.service(ranked.service).was_down
+    return not (is_tested and is_symptom and is_passed)
+
+
+_CALLERS_FAULTS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG, FaultKind.UNREACHABLE)
+_CALLERS_LOGS = ("dependency-fails", BUSY_WORKERS)
 CHANGE, FINDING, WARNING = (Mechanism.CHANGE,), (Mechanism.FINDING,), (Mechanism.WARNING,)
 THREAT, OVERLOAD, RANKING = (Mechanism.THREAT,), (Mechanism.OVERLOAD,), (Mechanism.RANKING,)
-PROCESS, LOG = (Mechanism.PROCESS,), (Mechanism.LOG,)
+PROCESS, LOG, WALK = (Mechanism.PROCESS,), (Mechanism.LOG,), (Mechanism.WALK,)
 OUT, WEAKER = Effect.RULES_OUT, Effect.WEAKENS
 
 RULES = (
@@ -238,6 +254,10 @@ RULES = (
          "a check has confirmed a cause in another place"),
     Rule("machine-fault", RANKING, OUT, FINDING_MECHANISMS, _is_machine_cause,
          "the machine has a fault, which affects all its services"),
+    Rule("explained-walk", WALK, OUT, CHANGE + FINDING_MECHANISMS, _is_cause,
+         "a change or a check's finding explains the incident"),
+    Rule("outranked-walk", WALK, OUT, RANKING, _outranks_walk,
+         "the top suspect has evidence that the walk does not explain"),
     Rule("underlying-problem", PROCESS, WEAKER, FINDING + PROCESS + LOG, _may_have_ended,
          "another problem can have made the process exit", counts_ruled_out=True),
 )  # fmt: skip

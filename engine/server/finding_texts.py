@@ -13,12 +13,12 @@ from engine.stream.findings import ShownFinding
 from engine.summary.failover import failover_findings
 from engine.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
-    has_confirmed_cause,
     is_new_worst,
     ledger_findings,
     reported_finding,
 )
 from engine.summary.names import labelled_finding
+from engine.summary.walks import walk_rank
 from engine.telemetry.check_results import MAX_NODES
 
 SAVE_INTERVAL_MS = 5_000
@@ -28,13 +28,8 @@ MAX_RECENT = 1_024
 MAX_STORED_PER_INCIDENT = 4 * MAX_FINDINGS_PER_INCIDENT
 
 
-def _has_new_chain(finding: ShownFinding, stored: ShownFinding) -> bool:
-    """Check for the first walk, or the first with a confirmed cause. Others would only repeat it."""
-
-    def rank(it: ShownFinding) -> tuple[bool, bool]:
-        return has_confirmed_cause(it.chain), bool(it.chain)
-
-    return rank(finding) > rank(stored)
+def _with_walk_of(finding: ShownFinding, other: ShownFinding) -> ShownFinding:
+    return replace(finding, chain=other.chain, walk=other.walk)
 
 
 class FindingTexts:
@@ -91,14 +86,13 @@ class FindingTexts:
                 if before is None and len(stored) < MAX_STORED_PER_INCIDENT:
                     has_new = True
                     stored[key] = self._unsaved[incident.key, key] = StoredFinding(shown, shown)
-                elif before is not None and _has_new_chain(shown, before.first):
+                elif before is not None and walk_rank(shown) > walk_rank(before.first):
+                    # A further walk with the same result would only edit the notifications.
                     has_new = True
-                    first, worst = (
-                        replace(it, chain=shown.chain) for it in (before.first, before.worst)
-                    )
+                    first, worst = (_with_walk_of(it, shown) for it in (before.first, before.worst))
                     stored[key] = self._unsaved[incident.key, key] = StoredFinding(first, worst)
                 elif before is not None and is_new_worst(shown, before.worst):
-                    worse = StoredFinding(before.first, replace(shown, chain=before.first.chain))
+                    worse = StoredFinding(before.first, _with_walk_of(shown, before.first))
                     stored[key] = self._unsaved[incident.key, key] = worse
         if self._unsaved and (has_new or not 0 <= now_ms - self._saved_ms < SAVE_INTERVAL_MS):
             self._saved_ms = now_ms

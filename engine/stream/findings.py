@@ -5,6 +5,8 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from engine.checks.model import RequestWalk
+
 
 class FindingObject(msgspec.Struct, frozen=True):
     """The object that a finding is about, such as a database session or a mount point."""
@@ -42,6 +44,8 @@ class ShownFinding(msgspec.Struct, frozen=True):
     """The site whose requests fail, if the finding shows that."""
     chain: tuple[str, ...] = ()
     """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
+    walk: RequestWalk | None = None
+    """The data from which ``chain`` was printed. A finding of an earlier release has none."""
 
     @property
     def statement(self) -> str:

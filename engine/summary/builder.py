@@ -63,6 +63,7 @@ from engine.summary.outage_times import clipped, total_ms
 from engine.summary.phrases import describe_anomaly
 from engine.summary.requested_plans import manual_action_result
 from engine.summary.traffic_impact import Periods
+from engine.summary.walks import with_walked_cause
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.site_outages import is_independent_backend
 from engine.telemetry.known_causes import CAUSES
@@ -164,6 +165,8 @@ def build_summary(
             moved = {it.hex() for it in moved_findings(incident, council)}
             kept = (it for it in findings if it.id not in moved)
             findings = _related_first(kept, blamed, council.manifest)
+    if suspects and not _is_in_doubt(suspects[0], in_vain):
+        suspects = (with_walked_cause(suspects[0], findings), *suspects[1:])
     # The successes of one site say nothing about another.
     felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
     current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()

@@ -12,7 +12,7 @@ from http import HTTPStatus
 from msgspec.structs import replace
 
 from engine.checks.datastores.standby import PRIMARY_LOST
-from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity, with_texts
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic.findings import ALL_ROUTES
@@ -104,6 +104,7 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
             finding.site or (finding.cause_sites[0] if len(finding.cause_sites) == 1 else "")
         ),
         chain=tuple(map(_line, finding.chain[:MAX_DETAILS])),
+        walk=finding.walk and with_texts(finding.walk, _line),
     )
 
 
@@ -134,8 +135,11 @@ def sites_with_error_page(findings: Sequence[ShownFinding]) -> list[str]:
 
 
 def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> list[str]:
-    """Return the hops of a failing request. The walk's own verdict is omitted beside a confirmed cause."""
-    chain = next((it.chain for it in findings if it.chain), ())
+    """Return the hops of a walk that an earlier release has stored or sent only as text.
+
+    The walk's own verdict is omitted beside a confirmed cause.
+    """
+    chain = next((it.chain for it in findings if it.chain and it.walk is None), ())
     omitted = ["Cause" if is_confirmed else "Cause: unknown"]
     if is_confirmed and not has_confirmed_cause(chain):
         omitted.append("Next: ")
@@ -143,7 +147,7 @@ def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> lis
 
 
 def has_confirmed_cause(chain: Sequence[str]) -> bool:
-    """Check whether a printed walk ends in a confirmed cause."""
+    """Check whether a walk that exists only as text ends in a confirmed cause."""
     return any(it.startswith("Cause (confirmed)") for it in chain)
 
 

@@ -126,6 +126,8 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     """
     if cause.finding is not None:
         return cause.finding.statement
+    if cause.walked is not None:
+        return cause.walked.statement.rstrip(".")
     if cause.is_requested_undo:
         return f"an operator requested the undo of a change of {cause.name}"
     if cause.complaint_kind == CitationKind.STOP:

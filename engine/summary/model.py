@@ -5,6 +5,7 @@ from typing import ClassVar
 
 import msgspec
 
+from engine.checks.model import WalkedCause
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.types import ChangeInitiator, FaultKind
 from engine.stream.changes import WhatChanged
@@ -88,6 +89,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """How the service went down, if ``kind`` is a crash and that is known. It affects only the wording."""
     label: str = ""
     """The name of an instance for people, such as ``shop on app1``. Empty for another service."""
+    walked: WalkedCause | None = None
+    """The cause that a walk has found in this service, if that is the most specific description."""
 
     @property
     def name(self) -> str:

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from engine.checks.model import with_texts
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import (
     ENGINE_NODE,
@@ -154,6 +155,8 @@ def labelled_finding(fleet: Manifest, finding: ShownFinding) -> ShownFinding:
         summary=_with_shared_names(fleet, finding.node, summary),
         details=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.details),
         chain=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.chain),
+        walk=finding.walk
+        and with_texts(finding.walk, lambda it: _with_shared_names(fleet, finding.node, it)),
     )
 
 

@@ -22,6 +22,7 @@ from engine.checks.model import (
     CheckRole,
     FindingSeverity,
     SessionTarget,
+    WalkedCause,
 )
 from engine.checks.network.catalogue import CHECK_IDS as NETWORK_CHECK_IDS
 from engine.checks.network.verdicts import undecided_services
@@ -78,6 +79,8 @@ class TrackedFinding(NamedTuple):
     cause_sites: frozenset[str] = frozenset()
     """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
     is_walked: bool = False
+    walked_cause: WalkedCause | None = None
+    """The cause at which the walk of the finding's site or service has ended."""
 
     @property
     def service(self) -> ServiceName:
@@ -306,6 +309,7 @@ class CheckResults:
             value=finding.value,
             cause_sites=frozenset(finding.cause_sites),
             is_walked=bool(finding.chain),
+            walked_cause=finding.walk.cause if finding.walk is not None else None,
         )
 
     def uncleared(self, now_ms: int) -> list[TrackedFinding]:

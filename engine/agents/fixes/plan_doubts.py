@@ -9,6 +9,7 @@ from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_bus
 from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView
 from engine.changes.undo_risks import REFUSED_REQUESTS
+from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.approval_reasons import (
     ALWAYS_ASKS,
     BLAMED_BY_ELIMINATION,
@@ -17,6 +18,7 @@ from engine.consensus.cluster.approval_reasons import (
 )
 from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.core.types import (
+    CitationKind,
     FaultKind,
     Hypothesis,
     Policy,
@@ -27,6 +29,7 @@ from engine.core.types import (
     ServiceName,
     SignalKind,
 )
+from engine.diagnosis.citations import cited_id
 from engine.diagnosis.timing import SETTLE_MS
 from engine.symptoms.change_suspects import judged_release
 from engine.symptoms.exception_surges import own_error_spike
@@ -80,6 +83,8 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
         why = "slow queries or a surge of requests may be filling its pool"
         step = f"check the queries and the busiest clients of {service}"
         return RestartDoubt(WAITS_FOR_PEER, why, step, is_futile=True)
+    if doubt := _walk_doubt(suspected, window, now_ms):
+        return doubt
     if suspected.kind not in _SYMPTOM_KINDS:
         return None
     if _is_unreached_store(service, window, now_ms):
@@ -187,6 +192,22 @@ def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int
         and not window.keeps_waiting(service, now_ms)
         and find_cause_line(window, service, now_ms) is None
     )
+
+
+def _walk_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
+    """Return a doubt if a restart does not remove a walk's cause, or if only a walk blames the service."""
+    cited = {cited_id(it, CitationKind.CHECK) for it in suspected.evidence[:1]}
+    for it in filter(None, (it.walked_cause for it in window.checks.critical(now_ms))):
+        kind = WALK_CAUSES.get(it.check)
+        if kind is None or it.services[:1] != (suspected.service,):
+            continue
+        if it.is_confirmed and not (kind.restart_helps or kind.is_reproduced):
+            why, step = "a restart does not remove the cause", "fix the cause by hand"
+            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+        if it.check in cited and not it.is_confirmed:
+            why, step = "no test has confirmed the cause", "check the suspected cause"
+            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, not kind.restart_helps)
+    return None
 
 
 def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:

@@ -66,7 +66,7 @@ NO_LISTENER = _kind(
     "no_listener",
     "Nothing accepts connections on an address",
     "Its server has ended or has moved, or the caller's setting is wrong.",
-    FaultKind.UNREACHABLE,
+    FaultKind.CRASH,
     restart_helps=True,
 )
 UNREACHABLE = _kind(

@@ -51,6 +51,7 @@ from engine.summary.model import IncidentSummary, PrecedingChange
 from engine.summary.names import command_name, label, labelled_plan
 from engine.summary.phrases import UNNAMED_ALERT
 from engine.summary.requested_plans import proposal_origin
+from engine.summary.walks import tested_hops, walk_command
 
 MAX_EVIDENCE = 8
 MAX_EVIDENCE_CHARS = 240
@@ -120,7 +121,9 @@ def incident_brief(
         impact_service=context.impact_service,
         cause=_cause(summary),
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
-        request_path=tuple(request_path(summary.findings, is_confirmed=is_confirmed)),
+        request_path=tuple(
+            tested_hops(summary) or request_path(summary.findings, is_confirmed=is_confirmed)
+        ),
         what_changed=(*comparison, *changes, *describe_change_coverage(summary)),
         fix=plan.steps if plan is not None else (),
         risk=plan.risk if plan is not None else "",
@@ -290,7 +293,7 @@ def _target(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> 
 
 
 def _finding_command(summary: IncidentSummary) -> str:
-    return summary.finding.next_command if summary.finding is not None else ""
+    return walk_command(summary) or (summary.finding.next_command if summary.finding else "")
 
 
 def _manual_step(summary: IncidentSummary, alarm: EscalationAlarm | None) -> tuple[str, str]:

@@ -80,6 +80,7 @@ from engine.summary.model import IncidentSummary
 from engine.summary.names import command_name, label, labelled
 from engine.summary.phrases import UNNAMED_ALERT, describe_action
 from engine.summary.requested_plans import proposal_origin
+from engine.summary.walks import failing_hop, walk_command
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_NAMED = 6
@@ -430,7 +431,7 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     if other := next((it for it in account.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
     is_confirmed = account.cause_status is CauseStatus.CONFIRMED
-    if hops := request_path(account.findings, is_confirmed=is_confirmed):
+    if hops := failing_hop(account) or request_path(account.findings, is_confirmed=is_confirmed):
         yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     details = cause.details if cause is not None and cause.check == SATURATION.id else ()
     yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
@@ -455,11 +456,11 @@ def _evidence(account: IncidentSummary, sentence: str) -> Iterator[NotificationF
 
 
 def _next_command(account: IncidentSummary) -> str:
-    """Return the next command of the incident's main finding, or "" if there is none.
+    """Return the next command of the stated cause or the main finding, or "" if there is none.
 
     A command that a channel would cut off is replaced with the command that shows it in full.
     """
-    command = account.finding.next_command if account.finding is not None else ""
+    command = walk_command(account) or (account.finding.next_command if account.finding else "")
     number = account.incident.rpartition("#")[2]
     return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} incident show {number}"
 
@@ -568,7 +569,8 @@ def _first_step(
         )
     is_confirmed = bool(account.suspects) and account.suspects[0].finding is not None
     command = _next_command(account)
-    is_next = (is_confirmed or not account.suspects) and not undo_step(account)
+    is_specific = is_confirmed or bool(walk_command(account))
+    is_next = (is_specific or not account.suspects) and not undo_step(account)
     if command and is_next and not council.frozen:
         if len(command) > MAX_HEADLINE_COMMAND:
             return f"Run the command under “{FieldLabel.NEXT_COMMAND}”"

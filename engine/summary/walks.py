@@ -1,0 +1,85 @@
+"""Decides what a message shows of the walk along a failing request. No I/O.
+
+A message has one cause. The walk's cause words the leading suspect if both are about one service,
+and is left out if the diagnosis has settled on another.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from engine.checks.model import RequestWalk, WalkedCause
+from engine.checks.sites import walk_causes
+from engine.stream.findings import ShownFinding
+from engine.summary.model import IncidentSummary, SuspectedCause
+
+_WORDED_BY_MANAGER = frozenset(
+    it.id for it in (walk_causes.KILLED, walk_causes.STOPPED, walk_causes.SUSPENDED)
+)
+
+
+def walk_rank(finding: ShownFinding) -> tuple[bool, bool, bool]:
+    """Return whether a finding's walk has a confirmed cause, has any cause, and exists."""
+    cause = finding.walk.cause if finding.walk is not None else None
+    return bool(cause and cause.is_confirmed), cause is not None, bool(finding.chain)
+
+
+def leading_walk(findings: Sequence[ShownFinding]) -> RequestWalk | None:
+    """Return the walk of the first finding that has one."""
+    return next((it.walk for it in findings if it.walk is not None), None)
+
+
+def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding]) -> SuspectedCause:
+    """Return the leading suspect with the walk's cause, if that is more specific than its own evidence."""
+    walk = leading_walk(findings)
+    found = walk.cause if walk is not None else None
+    if found is None or found.check not in walk_causes.WALK_CAUSES.keys() - _WORDED_BY_MANAGER:
+        return suspect
+    has_own = suspect.finding or suspect.change_kind or suspect.complaint
+    if has_own or not _is_about(found, suspect) or (suspect.told and not found.is_confirmed):
+        return suspect
+    # The manager may confirm that the service is down, while the reason is only suspected.
+    if suspect.is_confirmed and not found.is_confirmed:
+        return suspect
+    return replace(suspect, walked=found, is_sure=suspect.is_sure or bool(found.services))
+
+
+def walk_command(summary: IncidentSummary) -> str:
+    """Return the walk's next command, if the walk's cause is the one that the message states."""
+    found = summary.suspects[0].walked if summary.suspects else None
+    walk = leading_walk(summary.findings[:1])
+    if found is None and walk and walk.cause and summary.suspects:
+        finding = summary.suspects[0].finding
+        found = walk.cause if finding and finding.check == walk.cause.check else None
+    return found.next_command if found is not None else ""
+
+
+def failing_hop(summary: IncidentSummary) -> list[str]:
+    """Return the test at which the request has failed, and what the walk adds to the stated cause."""
+    walk = leading_walk(summary.findings)
+    if walk is None:
+        return []
+    return [*([f"✗ {walk.failing_hop}"] if walk.failing_hop else ()), *_additions(walk, summary)]
+
+
+def tested_hops(summary: IncidentSummary) -> list[str]:
+    """Return all tests of the walk, and what the walk adds to the stated cause."""
+    walk = leading_walk(summary.findings)
+    return [*walk.hops, *_additions(walk, summary)] if walk is not None else []
+
+
+def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:
+    found, stated = walk.cause, summary.cause
+    if found is None or (stated and stated.finding and stated.finding.check == found.check):
+        return []
+    if summary.suspects and summary.suspects[0].walked is not None:
+        return [found.evidence] if found.evidence else []
+    if stated is not None and not _is_about(found, stated):
+        return []
+    lines = [f"{found.statement} {found.evidence}".rstrip()]
+    is_useful = found.next_command and (found.is_repair or stated is None)
+    return [*lines, f"Next: {found.next_command}"] if is_useful else lines
+
+
+def _is_about(found: WalkedCause, suspect: SuspectedCause) -> bool:
+    return found.services[:1] in ((), (suspect.service,))
