@@ -152,6 +152,8 @@ class Collector(ABC):
     """A run that takes longer is reported as unavailable until it returns."""
     runs_first: bool = False
     """Whether the other collectors wait for this one's first result."""
+    is_expensive: bool = False
+    """Whether a scheduled run has the services' priority instead of the monitor's raised one."""
 
     def prepare(self) -> None:  # noqa: B027 - Most collectors need only their context.
         """Take what the next run needs from the event loop, in which the runner calls this method."""

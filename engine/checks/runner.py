@@ -20,6 +20,7 @@ from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, Find
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.process.priority import lower_thread_priority
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
@@ -229,9 +230,14 @@ class CheckScheduler:
         )
         self._running.add(collector.name)
 
+        def collect() -> CollectorResult:
+            if collector.is_expensive:
+                lower_thread_priority()
+            return collector.collect(context)
+
         async def prepare_and_collect() -> CollectorResult:
             collector.prepare()
-            return await run_in_daemon_thread(collector.collect, context)
+            return await run_in_daemon_thread(collect)
 
         run = asyncio.ensure_future(prepare_and_collect())
         try:

@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from engine.core.process.priority import normal_priority_hook
+from engine.core.process.priority import lower_child_priority, normal_priority_hook
 from engine.host.users import User
 
 CALL_TIMEOUT_S = 30.0
@@ -118,13 +118,19 @@ def run_as(
     stdin: bytes = b"",
     umask: int = 0o022,
     max_bytes: int | None = None,
+    is_query: bool = False,
 ) -> "subprocess.CompletedProcess[bytes]":
     """Run a program as ``user``. It gets none of this process's variables.
+
+    ``is_query`` says that the program starts nothing that outlives it. Its priority can then be
+    lowered after its start, which spares this process a fork.
 
     Raises:
         OSError: The program cannot be started, prints too much or did not end in time.
     """
     other = user if is_other(user) else None
+    hook = normal_priority_hook(partial(_become, other) if other else None)
+    is_lowered_later = is_query and other is None
     try:
         process = subprocess.Popen(
             argv,
@@ -135,12 +141,14 @@ def run_as(
             env={**default_variables(other), **(variables or {})},
             umask=umask,
             start_new_session=True,
-            preexec_fn=normal_priority_hook(partial(_become, other) if other else None),
+            preexec_fn=None if is_lowered_later else hook,
         )
     except subprocess.SubprocessError:
         raise PermissionError(errno.EPERM, "The user cannot be changed") from None
     with process:
         try:
+            if is_lowered_later:
+                lower_child_priority(process.pid)
             output, errors = _exchange(process, stdin, timeout_s, max_bytes or MAX_OUTPUT_BYTES)
             return subprocess.CompletedProcess(argv, process.wait(timeout_s), output, errors)
         except subprocess.TimeoutExpired:

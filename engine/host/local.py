@@ -218,7 +218,8 @@ class LocalHost:
         if not is_declared(test, argv):
             raise PermissionError(errno.EPERM, f"{''.join(argv[:1])} is no declared tool")
         self.counts[test] += 1
-        done = run_as(user, argv, timeout_s, variables=variables, stdin=stdin)
+        is_query = test is ProgramTest.SYSTEM_QUERY
+        done = run_as(user, argv, timeout_s, variables=variables, stdin=stdin, is_query=is_query)
         return ProgramOutput(done.returncode, done.stdout, done.stderr)
 
     def run_plugin(self, argv: Sequence[str], user: User | None, timeout_s: float) -> ProgramOutput:

@@ -11,7 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.host.as_user import holds_for, is_other
+from engine.host.access import has_access
+from engine.host.as_user import is_other
 from engine.host.processes import network_of, path_in_root, regular_text
 from engine.host.sockets import socket_in_network
 from engine.host.users import ACL_ATTRIBUTE, User
@@ -162,5 +163,5 @@ def _is_denied(pid: int, user: User | None, path: str) -> bool:
         is_public = Path(path).stat().st_mode & 0o444 == 0o444
         if is_other(user) and not (is_public and ACL_ATTRIBUTE not in os.listxattr(path)):
             relative = path.removeprefix(f"{root}/")
-            return not holds_for(user, lambda: os.access(relative, os.R_OK), root)
+            return not has_access(user, relative, os.R_OK, root)
     return False

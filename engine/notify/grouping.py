@@ -19,9 +19,8 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.notify.message import NotificationMessage
-from engine.notify.novelty import ALREADY_OPEN, CauseHistory, FailureHistory, fault_of
+from engine.notify.novelty import CauseHistory, FailureHistory, fault_of
 from engine.stream.findings import REPEATED_CRASH_CHECK
-from engine.summary.formatting import sites_in_headline
 from engine.summary.phrases import join_with_and
 
 MAX_SEPARATE_NOTIFICATIONS = 5
@@ -549,16 +548,18 @@ def _summary(
         )
         return _and_others([case.title for case in cases]), told[:MAX_RESOLVED_IN_SUMMARY]
     title = _and_others([fact.label for fact in open_ones])
-    return _with_sites(title, cases), (*open_ones, *ended)
+    first = cases[stages.index(max(stages, key=lambda it: it.rank))]
+    return _with_sites(title, first, cases), (*open_ones, *ended)
 
 
-def _with_sites(title: str, cases: Sequence[IncidentGroup]) -> str:
-    """Begin a summary's title with the sites of all its open incidents, the newest first."""
+def _with_sites(title: str, first: IncidentGroup, cases: Sequence[IncidentGroup]) -> str:
+    """Begin a summary's title with the sites of all its open incidents, the newest first.
+
+    The title is that of ``first``, and so has its sites already.
+    """
     problems = (it for case in reversed(cases) for it in case.open.values())
-    # A new failure precedes the headline of an open incident.
-    headlines = (it.title.rpartition(ALREADY_OPEN)[2] for it in problems)
-    sites = list(dict.fromkeys(name for it in headlines for name in sites_in_headline(it)))
-    if set(sites) <= set(sites_in_headline(title)):
+    sites = list(dict.fromkeys(name for it in problems for name in it.sites))
+    if {name for it in first.open.values() for name in it.sites}.issuperset(sites):
         return title
     lengths = accumulate(len(it) + len(", ") for it in sites)
     named = sites[: max(1, sum(it <= MAX_SITE_CHARACTERS for it in lengths))]

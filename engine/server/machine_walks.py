@@ -81,11 +81,7 @@ def run_walks(
                 yield walk
     proxies = dict.fromkeys(it.proxy for it in sites if it.proxy not in down_proxies)
     others: list[Callable[[], Walk | None]] = [partial(machine.shared_log, it) for it in proxies]
-    others += (
-        partial(machine.service, it, tests_remote)
-        for it in names
-        if f"{it} is not running" not in explained
-    )
+    others += (partial(machine.service, it, tests_remote) for it in names if it not in explained)
     for run in others:
         if time.monotonic() <= deadline_s and (other := run()) is not None:
             found = other.cause and other.cause.object
@@ -95,11 +91,11 @@ def run_walks(
 
 
 def _explained_by(walk: Walk, site: Site) -> Iterable[object]:
-    """Return the object and the steps that need no walk of their own. A guess replaces no service's walk."""
-    steps = {it.name for it in walk.steps}
+    """Return the object and the services that need no walk of their own. A guess replaces no service's walk."""
+    down = {it.down_service for it in walk.steps if it.down_service}
     if walk.cause is not None and walk.cause.is_confirmed:
-        return {walk.cause.object, *steps}
-    return steps & {f"{it} is not running" for it in (site.proxy, *site.callees)}
+        return {walk.cause.object, *down}
+    return down & {site.proxy, *site.callees}
 
 
 class _Machine:

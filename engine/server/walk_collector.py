@@ -1,5 +1,6 @@
 """Runs the walks of a monitored machine while something fails, and reports their causes as findings."""
 
+import os
 import shlex
 import threading
 import time
@@ -29,11 +30,9 @@ from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
 from engine.walk.printing import for_report, request_walk, walk_lines
 from engine.walk.read.system import LocalSystem
+from engine.walk.schedule import WalkSchedule
 from engine.walk.walker import walk_service
 
-MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
-REST_FACTOR = 8
-"""While the symptoms stay the same, the pause after a walk is this many times its CPU time."""
 TIME_LIMIT_S = 10.0
 MAX_BACKENDS = 3
 HOP_SPAN_S = 30.0
@@ -55,14 +54,14 @@ class WalkCollector(Collector):
     checks = tuple(it.id for it in WALK_CHECKS)
     interval_s, deep_interval_s, timeout_s = 2.0, 0.5, 60.0
     idle_interval_s = 10.0
+    is_expensive = True
 
     def __init__(self, state: Callable[[], MachineState], settings: Sequence[SiteConfig]) -> None:
         """Create the collector. ``state`` is called only in the event loop."""
         self._read_state, self._settings = state, settings
         self._state: MachineState | None = None
         self._result = CollectorResult(walked_ms=0)
-        self._symptoms: object = None
-        self._changed_ms = self._ended_ms = self._rest_ms = 0
+        self._schedule = WalkSchedule()
         self._missed: set[object] = set()
         self._reached = dict[Address, float]()
         self._turn = threading.Lock()
@@ -81,28 +80,30 @@ class WalkCollector(Collector):
         down = [(it.name, it.detail) for it in sites if it.state is Availability.DOWN]
         critical = [it for it in state.report.findings if it.severity is FindingSeverity.CRITICAL]
         if not (context.deep or down or any(it.chain for it in critical)):
-            self._result, self._symptoms = CollectorResult(walked_ms=self._result.walked_ms), None
+            self._result = CollectorResult(walked_ms=self._result.walked_ms)
+            self._schedule = WalkSchedule()
             return self._result
-        symptoms = (
-            {(it.name, it.state, it.detail) for it in sites},
-            {it.identity for it in critical if it.check not in self.checks},
+        symptoms = {
+            *((it.name, it.state) for it in sites),
+            *(it.identity for it in critical if it.check not in self.checks),
+        }
+        inputs = (
+            symptoms,
+            {it.name: it.detail for it in sites},
             {it.name: it.pids for it in state.services if not it.is_job},
             context.event_marker,
         )
-        limit_ms = MAX_GAP_WITH_CAUSE_MS if self._result.findings else MAX_GAP_MS
-        gap_ms = min(limit_ms, max(REPEAT_MS, self._rest_ms, (now_ms - self._changed_ms) // 6))
-        if symptoms != self._symptoms or self._missed:
-            gap_ms = MIN_GAP_MS
-        if not (self._result.walked_ms or 0) <= now_ms < self._ended_ms + gap_ms:
-            self._changed_ms = self._changed_ms if symptoms == self._symptoms else now_ms
-            self._symptoms = symptoms
+        has_cause, is_incomplete = bool(self._result.findings), bool(self._missed)
+        if self._schedule.is_due(
+            now_ms, symptoms, inputs, has_cause=has_cause, is_incomplete=is_incomplete
+        ):
             report = replace(state.report, sites=sites)
-            began_s, cpu_s = time.monotonic(), time.thread_time()
+            began_s, cpu_s = time.monotonic(), _cpu_s()
             walks = self._walk("", state._replace(report=report))
             backends = self._backend_chains(state, critical, walks)
             took_ms = round(1_000 * (time.monotonic() - began_s))
-            self._ended_ms = now_ms + took_ms
-            self._rest_ms = round(1_000 * REST_FACTOR * (time.thread_time() - cpu_s))
+            cpu_ms = round(1_000 * (_cpu_s() - cpu_s))
+            self._schedule.record(now_ms, took_ms, cpu_ms, symptoms, inputs)
             result = self._result_of(walks, report.system_map or SystemMap(), now_ms)
             self._result = replace(result, chains=(*result.chains, *backends))
         return self._result
@@ -183,6 +184,12 @@ class WalkCollector(Collector):
         shared = {site: it.cause_sites for it in findings for site in it.cause_sites}
         chains = [replace(it, cause_sites=shared.get(it.site, ())) for it in chains]
         return CollectorResult(findings, chains=tuple(chains), walked_ms=now_ms)
+
+
+def _cpu_s() -> float:
+    """Return the CPU time of this thread and of all programs that this process has waited for."""
+    times = os.times()
+    return time.thread_time() + times.children_user + times.children_system
 
 
 def _united(first: CheckFinding, other: CheckFinding) -> CheckFinding:

@@ -47,7 +47,7 @@ async def continue_walk(walk: Walk, node: str, walk_hop: HopWalker) -> Walk:
         return walk
     if joined.cause is not None and not (walk.is_site or is_failing):
         state = Availability.DOWN if joined.cause.is_confirmed else walk.state
-        name = walk.summary.rpartition(" is running")[0] or walk.target
+        name = walk.label or walk.target
         return replace(joined, state=state, summary=f"{name} is running, but a test has failed")
     return joined
 

@@ -51,10 +51,6 @@ _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
 _IDENTIFIER = re.compile(r"[\d_→]")
-_SITE = r"[\w*-]+(?:\.[\w-]+)+"
-_LEADING_SITES = re.compile(
-    rf"{_SITE}(?:(?:, | and ){_SITE})*(?=(?: and other sites)?: | (?:is|was) down)"
-)
 _CAUSE_UNKNOWN = "cause unknown"
 _NOT_CRASHES = frozenset(
     kind.value
@@ -254,7 +250,7 @@ def describe_impact(account: IncidentSummary) -> str:
 
 def _is_share_of_all_sites(account: IncidentSummary) -> bool:
     """Check whether a share of user requests would be mistaken for that of the sites in the headline."""
-    return account.felt.subject == EXTERNAL_CALLER and bool(_host_names(account))
+    return account.felt.subject == EXTERNAL_CALLER and bool(affected_sites(account))
 
 
 def _has_recovered(account: IncidentSummary) -> bool:
@@ -295,7 +291,8 @@ def short_headline(account: IncidentSummary) -> str:
     return _with_sites(account, _short_problem(account))
 
 
-def _host_names(account: IncidentSummary) -> list[str]:
+def affected_sites(account: IncidentSummary) -> list[str]:
+    """Return the host names of the sites that the incident is known to affect."""
     logged = sorted({it.site for it in account.findings} - {""})
     known = failing_sites(account.findings) or logged or account.down_sites or [account.site]
     return [it for it in known if "." in it]
@@ -303,7 +300,7 @@ def _host_names(account: IncidentSummary) -> list[str]:
 
 def _with_sites(account: IncidentSummary, text: str) -> str:
     """Begin a headline with the host names of the affected sites."""
-    names = _host_names(account)
+    names = affected_sites(account)
     if not names:
         return text
     if not text[1:2].isupper():
@@ -311,12 +308,6 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
     if len(names) == 1 and text.startswith(names[0]):
         return text
     return f"{name_sites(names)}: {text}"
-
-
-def sites_in_headline(text: str) -> list[str]:
-    """Return the host names with which a headline begins."""
-    found = _LEADING_SITES.match(text)
-    return re.split(", | and ", found[0]) if found else []
 
 
 def _short_problem(account: IncidentSummary) -> str:

@@ -167,7 +167,8 @@ def labelled_walk(fleet: Manifest, walk: Walk, node: str) -> Walk:
         walk.cause, summary=_with_shared_names(fleet, node, walk.cause.summary)
     )
     summary = _with_label(fleet, walk.target, walk.summary)
-    return replace(walk, summary=summary, steps=steps, cause=cause)
+    name = label_of(fleet, walk.target) if summary != walk.summary else walk.label
+    return replace(walk, summary=summary, steps=steps, cause=cause, label=name)
 
 
 def _with_label(fleet: Manifest, entry: str, text: str) -> str:

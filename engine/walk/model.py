@@ -39,6 +39,8 @@ class Step(msgspec.Struct, frozen=True):
     """The node that ran the test. Empty in a walk that stays on one machine."""
     address: str = ""
     """The ``IP:PORT`` on another machine that the test has connected to, or tried to."""
+    down_service: str = ""
+    """The service that the test has found not running."""
 
 
 def not_checked(name: str, reason: str) -> Step:
@@ -107,6 +109,8 @@ class Walk(msgspec.Struct, frozen=True):
     """False if the target is a service."""
     is_timeout: bool = False
     """Whether the failing request got no answer in time, or found no available backend."""
+    label: str = ""
+    """The target's name for people, such as ``shop on app1``, if that is another one."""
 
 
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):

@@ -37,7 +37,9 @@ class StartTests:
         """Explain a service that was killed or stopped, or that has failed."""
         name, subject = service.name, CheckedObject("service", service.name)
         reason = "it was stopped" if service.was_stopped else service.exit
-        self._steps.append(Step(f"{name} is not running", StepResult.FAILED, reason))
+        self._steps.append(
+            Step(f"{name} is not running", StepResult.FAILED, reason, down_service=name)
+        )
         if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
             summary = f"{name} was killed ({reason})."
             return Cause(

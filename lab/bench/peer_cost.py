@@ -92,9 +92,9 @@ def figures(costs: Mapping[str, ToolCost], *, is_large: bool = False) -> list[Fi
         memory_mb, written_mb = (MEMORY_TARGET_MB, WRITTEN_TARGET_MB) if is_judged else (0.0, 0.0)
         processes = {"processes": float(cost.processes)}
         found += [
-            _figure(f"{name}: CPU, of one core{suffix}", cost.cpu_percent, "%"),
-            _figure(f"{name}: memory (PSS){suffix}", cost.pss_mb, "MB", memory_mb, processes),
-            _figure(f"{name}: written{suffix}", cost.written_mb_per_hour, "MB/h", written_mb),
+            figure_of(f"{name}: CPU, of one core{suffix}", cost.cpu_percent, "%"),
+            figure_of(f"{name}: memory (PSS){suffix}", cost.pss_mb, "MB", memory_mb, processes),
+            figure_of(f"{name}: written{suffix}", cost.written_mb_per_hour, "MB/h", written_mb),
         ]
     own = costs[PRODUCT]
     for peer, cpu_target in ((NETDATA, LARGE_CPU_TARGET if is_large else CPU_TARGET), (MONIT, 0.0)):
@@ -105,12 +105,13 @@ def figures(costs: Mapping[str, ToolCost], *, is_large: bool = False) -> list[Fi
             # In a short run, a peer may use less than one clock tick.
             if theirs:
                 name = f"{what}, relative to {peer}{suffix}"
-                found.append(_figure(name, ours / theirs, "×", target))
+                found.append(figure_of(name, ours / theirs, "×", target))
     return found
 
 
-def _figure(
+def figure_of(
     name: str, value: float, unit: str, target: float = 0.0, beside: dict[str, float] | None = None
 ) -> Figure:
+    """Return a figure for which lower is better. A target of 0 means none."""
     holds = not target or value <= target
     return Figure(name, round(value, 2), unit, target, "lower", holds, beside or {})

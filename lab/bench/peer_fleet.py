@@ -218,8 +218,8 @@ def netdata_plugins(directory: Path, peers: Path) -> Path:
     return directory
 
 
-def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
-    """Start Netdata without its cloud connection and usage statistics."""
+def netdata_command(directory: Path, peers: Path) -> tuple[list[str], dict[str, str]]:
+    """Configure Netdata without its cloud connection and statistics. Return its command and variables."""
     home = directory / "netdata"
     (home / "cloud.d").mkdir(parents=True)
     (home / "cloud.d/cloud.conf").write_text("[global]\nenabled = no\n")
@@ -235,8 +235,13 @@ def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
         f"stock config = {peers}/usr/lib/netdata/conf.d\n"
         f"plugins = {netdata_plugins(home / 'plugins.d', peers)}\n"
     )
-    argv = (peers / "usr/sbin/netdata", "-D", "-c", home / "netdata.conf")
-    netdata = _start(NETDATA, argv, LD_LIBRARY_PATH=_libraries(peers), DISABLE_TELEMETRY="1")
+    argv = [f"{peers / 'usr/sbin/netdata'}", "-D", "-c", f"{home}/netdata.conf"]
+    return argv, {"LD_LIBRARY_PATH": _libraries(peers), "DISABLE_TELEMETRY": "1"}
+
+
+def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
+    argv, variables = netdata_command(directory, peers)
+    netdata = _start(NETDATA, argv, **variables)
     _wait_for(NETDATA, netdata, lambda: _is_listening(19999))
     return netdata
 

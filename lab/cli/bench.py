@@ -77,7 +77,7 @@ DURATIONS = {
 """Approximate duration of each benchmark on two cores."""
 METHOD_NOTES = {
     "loop": "CPU time and memory of every process, as reported by the kernel.",
-    "peers": "All processes of each tool, side by side on 6 and on 60 idle services.",
+    "peers": "All processes of each tool, side by side in the same run.",
     "consensus": (
         "CPU time; interleaved rounds, medians. In process: no disk, no network. Over NATS: "
         "five replicas in one process, every vote log synced with fdatasync."
@@ -138,6 +138,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="DIR",
         help="look in this directory for the extracted Debian packages of Netdata and Monit, "
         "the monitoring tools that the peers benchmark compares with (default: /)",
+    )
+    parser.add_argument(
+        "--fleet",
+        action="append",
+        default=[],
+        choices=("apps", "compose"),
+        help="run the peers benchmark on this reference fleet, healthy and during an outage; it "
+        "needs root, and you can repeat this option (default: use idle HTTP services)",
     )
     parser.add_argument(
         "--clients",
@@ -335,9 +343,13 @@ def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], li
 
 
 def _peers(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
-    from lab.bench import peer_cost
+    from lab.bench import fleet_cost, peer_cost
+    from lab.cli.scorecard import default_cache
 
-    found = peer_cost.bench(args.peers, args.idle)
+    fleets: list[str] = getattr(args, "fleet", [])
+    found = [] if fleets else peer_cost.bench(args.peers, args.idle)
+    for name in fleets:
+        found += fleet_cost.bench(name, args.peers, args.idle, default_cache(), sitting)
     sitting(f"Load average {os.getloadavg()[0]:.1f} at the end.")
     return found
 

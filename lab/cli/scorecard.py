@@ -139,8 +139,7 @@ def run(args: argparse.Namespace) -> int:
                 kind = "fault" if isinstance(scene, FaultScene) else "quiet"
                 print(f"{fleet.name:<10} {scene.name:<18} {kind}  {scene.summary}")
         return 0
-    default_cache = platformdirs.user_cache_path("incident-commander") / "fleets"
-    cache = Path(args.cache or os.environ.get(CACHE_VARIABLE) or default_cache).resolve()
+    cache = Path(args.cache).resolve() if args.cache else default_cache()
     stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection])
     stopped_by = 0 if args.report else _play(args, selection, cache, stores)
     for fleet, scenes in selection if args.recordings and not stopped_by else ():
@@ -215,6 +214,12 @@ def _require_known(what: str, chosen: Sequence[str], known: Sequence[str]) -> No
         if name not in known:
             choices = ", ".join(sorted(set(known))) or "none in these fleets"
             raise CommandError(f"There is no {what} {name!r}. Choices: {choices}.", exit_code=2)
+
+
+def default_cache() -> Path:
+    """Return the directory of the built fleets, unless an option names another."""
+    usual = platformdirs.user_cache_path("incident-commander") / "fleets"
+    return Path(os.environ.get(CACHE_VARIABLE) or usual).resolve()
 
 
 def _row(store: ResultStore, label: str, scene: Scene) -> Row:

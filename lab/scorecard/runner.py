@@ -68,6 +68,35 @@ class FleetRunner:
             await self._start_and_play(remaining, len(scenes))
             fruitless = fruitless + 1 if len(remaining) == before else 0
 
+    async def run_module(
+        self, module: str, arguments: Sequence[str], visible: Sequence[str] = ()
+    ) -> Path | None:
+        """Run a module in a fresh fleet that also sees ``visible``, and report the lines that it prints.
+
+        Return the run's directory, or None if the build or the module has failed.
+        """
+        if not await self._build():
+            return None
+        out = self._new_run()
+        variables = {"OUT": str(out), "VISIBLE": ":".join([*_python_directories(), *visible])}
+        python = ("env", "-C", str(CHECKOUT), self._environment["PYTHON"], "-m", module)
+        command = ["run.sh", *python, *arguments]
+        async with self._script(command, variables, out / "run.log", pipe=True) as process:
+            assert process.stdout is not None
+            async for line in process.stdout:
+                self._report(line.decode(errors="replace").strip())
+            if await process.wait():
+                self._report(f"stopped: {_last_line(out / 'run.log')} (see {out})")
+                return None
+        return out
+
+    def _new_run(self) -> Path:
+        runs = self._home / "runs"
+        runs.mkdir(exist_ok=True)
+        out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
+        self._report(f"starting the fleet (logs in {out})")
+        return out
+
     async def _build(self) -> bool:
         self._home.mkdir(parents=True, exist_ok=True)
         log = self._home / "setup.log"
@@ -84,11 +113,7 @@ class FleetRunner:
 
         Each scenario is removed from ``remaining`` once its result is stored.
         """
-        runs = self._home / "runs"
-        runs.mkdir(exist_ok=True)
-        out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
-        self._report(f"starting the fleet (logs in {out})")
-        python = self._environment["PYTHON"]
+        out, python = self._new_run(), self._environment["PYTHON"]
         player = ["env", "-C", str(CHECKOUT), f"MONIT_DIR={self._monit}", python]
         command = ["run.sh", *player, "-m", "lab.scorecard.player", self._fleet.name, *remaining]
         async with self._script(command, {"OUT": str(out)}, out / "run.log", pipe=True) as process:

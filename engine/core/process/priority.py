@@ -56,6 +56,21 @@ def normal_priority_hook(then: Callable[[], None] | None = None) -> Callable[[],
     return lower
 
 
+def lower_thread_priority() -> None:
+    """Give up a raised CPU priority in the calling thread, for work that can wait for the services."""
+    if os.getpriority(os.PRIO_PROCESS, 0) < 0:
+        os.setpriority(os.PRIO_PROCESS, 0, 0)
+
+
+def lower_child_priority(pid: int) -> None:
+    """Give a program that has just started the normal priorities. Its earlier children keep theirs."""
+    if os.getpriority(os.PRIO_PROCESS, 0) < 0:
+        with suppress(OSError):
+            os.setpriority(os.PRIO_PROCESS, pid, 0)
+    if _oom_score_adjust() < 0:
+        _write(_OOM_SCORE.parents[1] / str(pid) / _OOM_SCORE.name, 0)
+
+
 def _oom_score_adjust() -> int:
     try:
         with _OOM_SCORE.open("rb", buffering=0) as file:

@@ -67,6 +67,7 @@ from engine.summary.findings import (
     sites_with_error_page,
 )
 from engine.summary.formatting import (
+    affected_sites,
     broke,
     capitalize_first,
     describe_impact,
@@ -321,6 +322,7 @@ def _build_failure(
         has_returned=has_returned,
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED),
         cause=_stated_cause(account),
+        sites=() if account.declared_title else tuple(affected_sites(account)),
         is_revised=bool(council.follow_up_of(incident.key).revised),
     )
 

@@ -11,7 +11,8 @@ from typing import Any
 from engine.core.codec import Malformed
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.delivery import DeliveryAction
-from engine.notify.message import as_text, lines_of
+from engine.notify.message import as_text
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 
 _MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
@@ -68,7 +69,7 @@ class AppriseChannel:
                 as_text(it),
                 is_untrusted=it.is_quoted or (has_texts and it.words != message.url),
             )
-            for it in lines_of(message, self._zone)
+            for it in phone_lines(message, self._zone)
         )
         headline = _inert(message.headline(), is_untrusted=has_texts)
         taken = await asyncio.to_thread(

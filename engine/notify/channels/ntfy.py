@@ -15,10 +15,10 @@ from engine.notify.http import ChannelHttpResponse, send_http_request
 from engine.notify.message import (
     NotificationMessage,
     as_text,
-    lines_of,
     shortened_field,
     to_plain_line,
 )
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import split_ntfy_url
 
@@ -46,7 +46,7 @@ def render_ntfy_message(
     lines = ["This may be a duplicate."] if again else []
     lines += [
         as_text(it) if it.has_lines else shortened_field(it.label, as_text(it), 400)
-        for it in lines_of(message, zone)
+        for it in phone_lines(message, zone)
         if it.words != message.url
     ]
     while len(msgspec.json.encode("\n".join(lines))) > MAX_TEXT_BYTES:

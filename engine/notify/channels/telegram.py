@@ -15,7 +15,8 @@ from engine.notify.channels.chat import STAGE_EMOJIS, buttons_of
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import NotificationField
 from engine.notify.http import REQUEST_TIMEOUT_S, send_http_request
-from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
+from engine.notify.message import NotificationMessage, text_lines, to_plain_line
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import NotifyConfig
 
@@ -63,7 +64,7 @@ def render_telegram_message(
             (f"{to_plain_line(it.label)}: ", "bold"),
             ("\n".join(text_lines(it, MAX_LINE_CHARACTERS)), _style(it, message)),
         ]
-        for it in lines_of(message, zone)
+        for it in phone_lines(message, zone)
     ]
     if again:
         lines.insert(1, [(DUPLICATE_NOTICE, "")])

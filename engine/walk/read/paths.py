@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.changes.read.files import user_name
-from engine.host.as_user import holds_for, is_other
+from engine.host.access import has_access
 from engine.host.processes import path_in_root
 from engine.host.users import User
 from engine.walk.model import PathProblem, PathTest
@@ -48,7 +48,6 @@ def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> P
 def _first_problem(
     root: Path, user: User, parts: Sequence[str], *, writes: bool
 ) -> tuple[PathProblem | None, Path]:
-    # Each test as another user costs a fork, so one test of the whole path comes first.
     path = Path(*parts)
     target = root / path
     if os.access(target, os.F_OK) and _allows(
@@ -82,9 +81,7 @@ def _write_problem(root: Path, user: User, path: Path) -> PathProblem | None:
 
 
 def _allows(root: Path, user: User, path: Path, mode: int) -> bool:
-    # Only a child that changes its user starts in the process's root.
-    seen = path if is_other(user) else root / path
-    return not user.uid or holds_for(user, lambda: os.access(seen, mode), str(root))
+    return not user.uid or has_access(user, str(path), mode, str(root))
 
 
 def group_name(gid: int) -> str:

@@ -7,12 +7,12 @@ import shlex
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 
 from engine.changes.host.launch import expand_words
 from engine.changes.host.servers import check_arguments, server_of
-from engine.host.as_user import SYSTEM_PATH, holds_for
+from engine.host.access import has_access
+from engine.host.as_user import SYSTEM_PATH
 from engine.host.effects import SandboxTest
 from engine.host.local import HOST
 from engine.host.processes import regular_text
@@ -151,9 +151,5 @@ def _test(path: str, user: User | None, setting: str) -> PathTest | None:
         return test
     problem = PathProblem.NOT_EXECUTED if setting.startswith("Exec") else PathProblem.NOT_ENTERED
     with suppress(OSError):
-        return (
-            None
-            if holds_for(user, partial(os.access, path, os.X_OK))
-            else test._replace(problem=problem)
-        )
+        return None if has_access(user, str(path), os.X_OK) else test._replace(problem=problem)
     return None

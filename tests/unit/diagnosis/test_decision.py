@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence, cited_change
 from engine.changes.verdicts.rules import Judgement
+from engine.checks.model import CheckedObject, WalkedCause
 from engine.checks.registry import CHECKS
+from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause
 from engine.core.types import (
     CauseIdentified,
@@ -61,6 +63,17 @@ def deployment(service=WEB, standing=Standing.BLAMED, **more):
 def suspect(service, kind, permille=900, line=""):
     cited = (HypothesisEvidence(SignalId(service, SignalKind.LOGS), 4_000, line),) if line else ()
     return Hypothesis(service, kind, permille, cited)
+
+
+def walked(check, service, *, is_confirmed=True, **more):
+    cause = WalkedCause(
+        check=check,
+        object=CheckedObject("host", "db.internal"),
+        is_confirmed=is_confirmed,
+        statement="",
+        services=(service,),
+    )
+    return finding("site.down", PROXY, walked_cause=cause, **more)
 
 
 def evidence(*findings, opened_by=(), **fields):
@@ -130,6 +143,11 @@ CASES = {
     "earlier-cause": (evidence(OVERLOAD, last_agreed=THROWS), "host.overloaded"),
     "confirmed-elsewhere": (evidence(LOCK, deployments=(deployment(),)), "bad-deploy"),
     "machine-fault": (evidence(OVERLOAD, agreed=(SLOW,)), "slow"),
+    "explained-walk": (evidence(LOCK, walked("walk.waiting", WEB)), "walk.waiting"),
+    "outranked-walk": (
+        evidence(walked("walk.unresolved", DB), agreed=(suspect(WEB, FaultKind.LEAK),)),
+        "walk.unresolved",
+    ),
     "underlying-problem": (evidence(services={WEB: DEAD, DB: DEAD}), "dead"),
 }
 
@@ -154,6 +172,34 @@ def test_a_single_finding_is_confirmed_and_leads_the_hypotheses():
         FaultKind.LOCKED,
         "database.blocked",
     )
+
+
+@pytest.mark.parametrize("check", WALK_CAUSES)
+def test_every_kind_of_a_walks_cause_is_a_candidate(check):
+    [cause] = decide(evidence(walked(check, WEB))).causes
+    assert (cause.mechanism, cause.cause, cause.service) == (Mechanism.WALK, check, WEB)
+    assert (cause.object, cause.strength) == ("host db.internal", Strength.CONFIRMED)
+
+
+@pytest.mark.parametrize(
+    ("walk", "blamed"),
+    [
+        (walked("walk.unresolved", DB), DB),
+        (walked("walk.no_listener", DB, is_confirmed=False), DB),
+        (walked("walk.logged_error", DB, is_confirmed=False), WEB),
+        (walked("walk.unresolved", PROXY), WEB),
+        (walked("walk.unresolved", "not-monitored"), WEB),
+    ],
+)
+def test_only_a_tested_cause_in_a_callee_takes_the_blame_from_a_failing_caller(walk, blamed):
+    once = hypotheses_of(decide(evidence(walk, agreed=(SLOW,))))
+    assert once[0].service == blamed
+    assert hypotheses_of(decide(evidence(walk, agreed=once))) == once
+
+
+def test_the_walk_of_another_site_is_no_candidate():
+    outage = Outage(frozenset({PROXY}), ONSET, sites=frozenset({"shop.test"}))
+    assert not decide(evidence(walked("walk.exited", WEB, site="wiki.test"), outage=outage)).causes
 
 
 def test_the_order_of_the_findings_does_not_matter():

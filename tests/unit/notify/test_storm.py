@@ -174,7 +174,11 @@ async def test_the_title_of_a_summary_names_the_sites_that_are_down(tmp_path: Pa
         "New failure: web probe: timeout. Already open: d.example.org: web crashed (confirmed)",
     )
     first = [trouble(number, f"service-{number}") for number in range(1, 6)]
-    more = [replace(trouble(n, f"service-{n}"), title=it) for n, it in enumerate(titles, 6)]
+    named = ((), ("a.example.org", "b.example.org"), ("c.example.org",), ("d.example.org",))
+    more = [
+        replace(trouble(n, f"service-{n}"), title=title, sites=sites)
+        for n, (title, sites) in enumerate(zip(titles, named, strict=True), 6)
+    ]
     async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
         await it.play(2, *first, *more)
 

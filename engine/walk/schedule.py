@@ -1,0 +1,75 @@
+"""Decides when a monitored machine walks again, within a budget of CPU time. No I/O."""
+
+from collections.abc import Collection, Hashable
+
+MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
+REST_FACTOR = 8
+"""While the inputs stay the same, the pause after a walk is at least this many times its CPU time."""
+BURST_MS = 4_000
+"""The CPU time that the walks may use at once after a new symptom."""
+BUDGET_PERMILLE = 20
+"""The share of one core that they may use afterwards. One walk in ``MAX_GAP_MS`` is always allowed."""
+MAX_SYMPTOMS = 1_024
+
+
+class WalkSchedule:
+    """The times of the walks during one period in which something fails."""
+
+    def __init__(self) -> None:
+        """Begin with a walk that is due."""
+        self._seen = set[Hashable]()
+        self._inputs: object = None
+        self._began_ms = self._ended_ms = self._changed_ms = self._cpu_ms = 0
+        self._credit_ms = BURST_MS
+        """The CPU time that was left when the last walk ended. It can be negative."""
+
+    def is_due(
+        self,
+        now_ms: int,
+        symptoms: Collection[Hashable],
+        inputs: object,
+        *,
+        has_cause: bool,
+        is_incomplete: bool = False,
+    ) -> bool:
+        """Check whether to walk now.
+
+        ``symptoms`` says what fails. ``inputs`` is a value that differs whenever a walk may give
+        another result, which a crash loop or a stream of exceptions makes it do all the time.
+        """
+        if now_ms < self._began_ms:  # The clock was set back.
+            return True
+        waited_ms = now_ms - self._ended_ms
+        if self._is_new(symptoms):
+            return waited_ms >= MIN_GAP_MS
+        if self._credit_at(now_ms) < 0:
+            return waited_ms >= MAX_GAP_MS
+        if is_incomplete or inputs != self._inputs:
+            return waited_ms >= MIN_GAP_MS
+        rest_ms = max(REPEAT_MS, REST_FACTOR * self._cpu_ms, (now_ms - self._changed_ms) // 6)
+        return waited_ms >= min(MAX_GAP_WITH_CAUSE_MS if has_cause else MAX_GAP_MS, rest_ms)
+
+    def record(
+        self,
+        began_ms: int,
+        took_ms: int,
+        cpu_ms: int,
+        symptoms: Collection[Hashable],
+        inputs: object,
+    ) -> None:
+        """Record a round of walks, with the symptoms and the inputs that it started from."""
+        self._credit_ms = (
+            BURST_MS if self._is_new(symptoms) else self._credit_at(began_ms)
+        ) - cpu_ms
+        self._credit_ms = max(self._credit_ms, -BURST_MS)
+        self._seen.update(symptoms if len(self._seen) < MAX_SYMPTOMS else ())
+        self._changed_ms = self._changed_ms if inputs == self._inputs else began_ms
+        self._inputs, self._cpu_ms = inputs, cpu_ms
+        self._began_ms, self._ended_ms = began_ms, began_ms + took_ms
+
+    def _is_new(self, symptoms: Collection[Hashable]) -> bool:
+        return len(self._seen) < MAX_SYMPTOMS and not self._seen.issuperset(symptoms)
+
+    def _credit_at(self, now_ms: int) -> int:
+        earned_ms = max(0, now_ms - self._ended_ms) * BUDGET_PERMILLE // 1_000
+        return min(BURST_MS, self._credit_ms + earned_ms)
