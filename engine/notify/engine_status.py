@@ -273,10 +273,10 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     cause: StatedCause | None = None
     is_revised: bool = False
     """Whether the agents have found a new cause since the escalation."""
-    sites: tuple[str, ...] = ()
-    """The host names with which the incident's headline begins."""
     muted_by: str = ""
     """Who muted everything that fails in the incident. A mute acts as an acknowledgement."""
+    sites: tuple[str, ...] = ()
+    """The host names with which the incident's headline begins."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

@@ -28,7 +28,7 @@ def phone_lines(message: NotificationMessage, zone: tzinfo | None) -> list[Notif
     lines = lines_of(message, zone)
     if not message.stage.is_urgent or len(message.numbers) != 1 or message.announces_note:
         return lines
-    omitted: set[str] = set(_BACKGROUND) if message.cause is not None else {TRACE}
+    omitted = set(_BACKGROUND if message.cause is not None else ())
     if any(it.label == FieldLabel.REQUEST_PATH for it in lines):
         omitted.add(FieldLabel.LOG)  # The failing hop quotes the error.
     if message.stage is NotificationStage.PEOPLE and message.do:

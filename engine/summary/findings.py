@@ -139,7 +139,7 @@ def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> lis
 
     The walk's own verdict is omitted beside a confirmed cause.
     """
-    chain = next((it.chain for it in findings if it.chain and it.walk is None), ())
+    chain = next((it.chain for it in findings if it.chain), ())
     omitted = ["Cause" if is_confirmed else "Cause: unknown"]
     if is_confirmed and not has_confirmed_cause(chain):
         omitted.append("Next: ")

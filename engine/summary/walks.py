@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from engine.checks.model import RequestWalk, WalkedCause
 from engine.checks.sites import walk_causes
 from engine.stream.findings import ShownFinding
+from engine.summary.findings import request_path
 from engine.summary.model import IncidentSummary, SuspectedCause
 
 _WORDED_BY_MANAGER = frozenset(
@@ -58,14 +59,19 @@ def failing_hop(summary: IncidentSummary) -> list[str]:
     """Return the test at which the request has failed, and what the walk adds to the stated cause."""
     walk = leading_walk(summary.findings)
     if walk is None:
-        return []
+        return _stored_text(summary)
     return [*([f"✗ {walk.failing_hop}"] if walk.failing_hop else ()), *_additions(walk, summary)]
 
 
-def tested_hops(summary: IncidentSummary) -> list[str]:
+def all_hops(summary: IncidentSummary) -> list[str]:
     """Return all tests of the walk, and what the walk adds to the stated cause."""
     walk = leading_walk(summary.findings)
-    return [*walk.hops, *_additions(walk, summary)] if walk is not None else []
+    return [*walk.hops, *_additions(walk, summary)] if walk is not None else _stored_text(summary)
+
+
+def _stored_text(summary: IncidentSummary) -> list[str]:
+    is_confirmed = bool(summary.suspects) and summary.suspects[0].is_confirmed
+    return request_path(summary.findings, is_confirmed=is_confirmed)
 
 
 def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:

@@ -25,7 +25,7 @@ from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
 from engine.stream.state import TimelineEntry
 from engine.summary.change_text import MAX_EXCERPT_LINE_CHARS, diff_excerpt
-from engine.summary.findings import is_symptom, request_path, sites_with_error_page
+from engine.summary.findings import is_symptom, sites_with_error_page
 from engine.summary.formatting import (
     MINUTE_MS,
     broke,
@@ -51,7 +51,7 @@ from engine.summary.model import IncidentSummary, PrecedingChange
 from engine.summary.names import command_name, label, labelled_plan
 from engine.summary.phrases import UNNAMED_ALERT
 from engine.summary.requested_plans import proposal_origin
-from engine.summary.walks import tested_hops, walk_command
+from engine.summary.walks import all_hops, walk_command
 
 MAX_EVIDENCE = 8
 MAX_EVIDENCE_CHARS = 240
@@ -112,7 +112,6 @@ def incident_brief(
     changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
     comparison = filter(None, [describe_instance_comparison(summary)])
-    is_confirmed = summary.cause is not None and summary.cause.is_confirmed
     return IncidentBrief(
         headline=short_headline(summary),
         state=_state(incident, machine, summary),
@@ -121,9 +120,7 @@ def incident_brief(
         impact_service=context.impact_service,
         cause=_cause(summary),
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
-        request_path=tuple(
-            tested_hops(summary) or request_path(summary.findings, is_confirmed=is_confirmed)
-        ),
+        request_path=tuple(all_hops(summary)),
         what_changed=(*comparison, *changes, *describe_change_coverage(summary)),
         fix=plan.steps if plan is not None else (),
         risk=plan.risk if plan is not None else "",

@@ -15,7 +15,6 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.attributes import has_recovery_status
-from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
@@ -63,7 +62,6 @@ from engine.summary.builder import notes_in
 from engine.summary.findings import (
     failing_routes,
     failing_sites,
-    request_path,
     sites_with_error_page,
 )
 from engine.summary.formatting import (
@@ -432,8 +430,7 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     cause = account.suspects[0].finding if account.suspects else None
     if other := next((it for it in account.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
-    is_confirmed = account.cause_status is CauseStatus.CONFIRMED
-    if hops := failing_hop(account) or request_path(account.findings, is_confirmed=is_confirmed):
+    if hops := failing_hop(account):
         yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     details = cause.details if cause is not None and cause.check == SATURATION.id else ()
     yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
