@@ -223,6 +223,11 @@ def _limited_line(text: str) -> str:
 
 
 def _limited_walk(walk: RequestWalk | None) -> RequestWalk | None:
+    if walk is not None and (cause := walk.cause) is not None:
+        cause = replace(cause, object=replace(cause.object, name=_limited_line(cause.object.name)))
+        if redact_output(cause.next_command) != cause.next_command:
+            cause = replace(cause, next_command="", is_repair=False)
+        walk = replace(walk, cause=cause)
     return walk and with_texts(walk, _limited_line)
 
 

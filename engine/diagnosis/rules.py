@@ -7,7 +7,7 @@ from typing import NamedTuple
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH, SECURITY_DENIAL
-from engine.checks.sites.walk_causes import EXITED, NO_LISTENER
+from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.state_machine.cause_status import is_specific
@@ -198,16 +198,19 @@ def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) ->
 
 
 def _outranks_walk(walked: Candidate, ranked: Candidate, evidence: Evidence) -> bool:
-    """Check for a top suspect that is more than a caller which meets the walk's cause."""
+    """Check for a top suspect that has more than the symptoms which the walk's cause explains."""
     hypotheses = evidence.agreed if evidence.ranking is None else evidence.ranking.hypotheses
     if ranked.hypothesis != hypotheses[0]:
         return False
     # A data store also logs the errors of its clients, so a logged error alone moves no blame.
     is_tested = walked.strength is Strength.CONFIRMED or walked.cause in (NO_LISTENER.id, EXITED.id)
     is_symptom = ranked.fault in _CALLERS_FAULTS and ranked.cause in (ranked.fault, *_CALLERS_LOGS)
-    callees = with_dependencies((ranked.service,), evidence.manifest) - {ranked.service}
-    is_passed = walked.service in callees and not evidence.service(ranked.service).was_down
-    return not (is_tested and is_symptom and is_passed)
+    is_near = walked.service in with_dependencies((ranked.service,), evidence.manifest)
+    # A caller's own fault also makes its callee look broken. A failed connection proves neither.
+    if walked.strength is Strength.CONFIRMED and walked.cause != UNREACHABLE.id:
+        is_near |= ranked.service in with_dependencies((walked.service,), evidence.manifest)
+    is_other = walked.service != ranked.service and not evidence.service(ranked.service).was_down
+    return not (is_tested and is_symptom and is_near and is_other)
 
 
 _CALLERS_FAULTS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG, FaultKind.UNREACHABLE)

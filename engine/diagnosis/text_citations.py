@@ -3,6 +3,7 @@
 from functools import lru_cache
 
 from engine.checks.registry import CHECKS
+from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.findings import finding_in_text
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import Citation, CitationKind, HypothesisEvidence, SignalKind
@@ -63,7 +64,7 @@ _RELEASED_TITLES = {
     "Requests to one replica fail": "traffic.upstream_errors",
 }
 """The titles under which stored diagnoses cite checks. This table never changes."""
-_TITLES = _RELEASED_TITLES | {it.title: it.id for it in CHECKS.values()}
+_TITLES = _RELEASED_TITLES | {it.title: it.id for it in (*CHECKS.values(), *WALK_CAUSES.values())}
 
 
 def citation_in_text(evidence: HypothesisEvidence) -> Citation | None:

@@ -28,12 +28,14 @@ def phone_lines(message: NotificationMessage, zone: tzinfo | None) -> list[Notif
     lines = lines_of(message, zone)
     if not message.stage.is_urgent or len(message.numbers) != 1 or message.announces_note:
         return lines
-    omitted = set(_BACKGROUND if message.cause is not None else ())
-    if any(it.label == FieldLabel.REQUEST_PATH for it in lines):
+    headline = message.headline().lower()
+    causes = (it for it in lines if it.label in (FieldLabel.CONFIRMED, FieldLabel.SUSPECTED))
+    is_stated = any(it.words.lower() in message.title.lower() for it in causes)
+    omitted = set(_BACKGROUND if is_stated else ())
+    if any(it.label == FieldLabel.REQUEST_PATH and "“" in it.words for it in lines):
         omitted.add(FieldLabel.LOG)  # The failing hop quotes the error.
     if message.stage is NotificationStage.PEOPLE and message.do:
         omitted |= {FieldLabel.NEXT_STEP, FieldLabel.DIFF}
-    headline = message.headline().lower()
     kept = [
         it
         for it in lines

@@ -18,7 +18,7 @@ from engine.summary.findings import (
     reported_finding,
 )
 from engine.summary.names import labelled_finding
-from engine.summary.walks import walk_rank
+from engine.summary.walks import is_better_walk
 from engine.telemetry.check_results import MAX_NODES
 
 SAVE_INTERVAL_MS = 5_000
@@ -86,7 +86,7 @@ class FindingTexts:
                 if before is None and len(stored) < MAX_STORED_PER_INCIDENT:
                     has_new = True
                     stored[key] = self._unsaved[incident.key, key] = StoredFinding(shown, shown)
-                elif before is not None and walk_rank(shown) > walk_rank(before.first):
+                elif before is not None and is_better_walk(shown, before.first):
                     # A further walk with the same result would only edit the notifications.
                     has_new = True
                     first, worst = (_with_walk_of(it, shown) for it in (before.first, before.worst))

@@ -1,7 +1,7 @@
 """Decides what a message shows of the walk along a failing request. No I/O.
 
 A message has one cause. The walk's cause words the leading suspect if both are about one service,
-and is left out if the diagnosis has settled on another.
+and is left out if the diagnosis has settled on another, unless only the walk has a proof.
 """
 
 from collections.abc import Sequence
@@ -10,19 +10,34 @@ from msgspec.structs import replace
 
 from engine.checks.model import RequestWalk, WalkedCause
 from engine.checks.sites import walk_causes
+from engine.core.types import FaultKind
+from engine.diagnosis.hypotheses import WALKED_PERMILLE
 from engine.stream.findings import ShownFinding
-from engine.summary.findings import request_path
+from engine.summary.findings import has_confirmed_cause, request_path
 from engine.summary.model import IncidentSummary, SuspectedCause
 
+_VAGUE_KINDS = frozenset(
+    {FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG, FaultKind.UNREACHABLE, FaultKind.CRASH}
+)
+"""The faults that say how a service fails, but not why."""
 _WORDED_BY_MANAGER = frozenset(
     it.id for it in (walk_causes.KILLED, walk_causes.STOPPED, walk_causes.SUSPENDED)
 )
 
 
-def walk_rank(finding: ShownFinding) -> tuple[bool, bool, bool]:
-    """Return whether a finding's walk has a confirmed cause, has any cause, and exists."""
-    cause = finding.walk.cause if finding.walk is not None else None
-    return bool(cause and cause.is_confirmed), cause is not None, bool(finding.chain)
+def is_better_walk(finding: ShownFinding, stored: ShownFinding) -> bool:
+    """Check whether a walk knows more than the stored one, or has confirmed another cause since."""
+    new, old = (it.walk.cause if it.walk else None for it in (finding, stored))
+    if new and old and new.is_confirmed and old.is_confirmed:
+        return (new.check, new.object) != (old.check, old.object)
+    return _rank(finding) > _rank(stored)
+
+
+def _rank(finding: ShownFinding) -> tuple[bool, bool, bool]:
+    if finding.walk is None:
+        return has_confirmed_cause(finding.chain), False, bool(finding.chain)
+    cause = finding.walk.cause
+    return bool(cause and cause.is_confirmed), cause is not None, True
 
 
 def leading_walk(findings: Sequence[ShownFinding]) -> RequestWalk | None:
@@ -37,12 +52,14 @@ def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding])
     if found is None or found.check not in walk_causes.WALK_CAUSES.keys() - _WORDED_BY_MANAGER:
         return suspect
     has_own = suspect.finding or suspect.change_kind or suspect.complaint
-    if has_own or not _is_about(found, suspect) or (suspect.told and not found.is_confirmed):
+    if has_own or not _is_about(found, suspect):
         return suspect
     # The manager may confirm that the service is down, while the reason is only suspected.
-    if suspect.is_confirmed and not found.is_confirmed:
+    is_vague = suspect.kind in _VAGUE_KINDS and not (suspect.told or suspect.is_confirmed)
+    if not (found.is_confirmed or is_vague):
         return suspect
-    return replace(suspect, walked=found, is_sure=suspect.is_sure or bool(found.services))
+    is_likely = bool(found.services) and (found.is_confirmed or suspect.permille >= WALKED_PERMILLE)
+    return replace(suspect, walked=found, is_sure=suspect.is_sure or is_likely)
 
 
 def walk_command(summary: IncidentSummary) -> str:
@@ -80,10 +97,11 @@ def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:
         return []
     if summary.suspects and summary.suspects[0].walked is not None:
         return [found.evidence] if found.evidence else []
-    if stated is not None and not _is_about(found, stated):
+    is_stronger = found.is_confirmed and not (stated and stated.is_confirmed)
+    if stated is not None and not (is_stronger or _is_about(found, stated)):
         return []
     lines = [f"{found.statement} {found.evidence}".rstrip()]
-    is_useful = found.next_command and (found.is_repair or stated is None)
+    is_useful = found.next_command and (found.is_repair or is_stronger or stated is None)
     return [*lines, f"Next: {found.next_command}"] if is_useful else lines
 
 

@@ -9,7 +9,8 @@ BURST_MS = 4_000
 """The CPU time that the walks may use at once after a new symptom."""
 BUDGET_PERMILLE = 20
 """The share of one core that they may use afterwards. One walk in ``MAX_GAP_MS`` is always allowed."""
-MAX_SYMPTOMS = 1_024
+ABSENT_MS = 10_000
+"""A symptom that returns after this time is a new one."""
 
 
 class WalkSchedule:
@@ -17,7 +18,8 @@ class WalkSchedule:
 
     def __init__(self) -> None:
         """Begin with a walk that is due."""
-        self._seen = set[Hashable]()
+        self._seen = dict[Hashable, int]()
+        """When each symptom that a walk has started from was last present."""
         self._inputs: object = None
         self._began_ms = self._ended_ms = self._changed_ms = self._cpu_ms = 0
         self._credit_ms = BURST_MS
@@ -32,14 +34,16 @@ class WalkSchedule:
         has_cause: bool,
         is_incomplete: bool = False,
     ) -> bool:
-        """Check whether to walk now.
+        """Note the current symptoms, and check whether to walk now.
 
         ``symptoms`` says what fails. ``inputs`` is a value that differs whenever a walk may give
         another result, which a crash loop or a stream of exceptions makes it do all the time.
         """
         if now_ms < self._began_ms:  # The clock was set back.
             return True
-        waited_ms = now_ms - self._ended_ms
+        waited_ms, seen = now_ms - self._ended_ms, self._seen.items()
+        present = {it: now_ms if it in symptoms else at_ms for it, at_ms in seen}
+        self._seen = {it: at_ms for it, at_ms in present.items() if now_ms - at_ms < ABSENT_MS}
         if self._is_new(symptoms):
             return waited_ms >= MIN_GAP_MS
         if self._credit_at(now_ms) < 0:
@@ -62,13 +66,13 @@ class WalkSchedule:
             BURST_MS if self._is_new(symptoms) else self._credit_at(began_ms)
         ) - cpu_ms
         self._credit_ms = max(self._credit_ms, -BURST_MS)
-        self._seen.update(symptoms if len(self._seen) < MAX_SYMPTOMS else ())
+        self._seen |= dict.fromkeys(symptoms, began_ms)
         self._changed_ms = self._changed_ms if inputs == self._inputs else began_ms
         self._inputs, self._cpu_ms = inputs, cpu_ms
         self._began_ms, self._ended_ms = began_ms, began_ms + took_ms
 
     def _is_new(self, symptoms: Collection[Hashable]) -> bool:
-        return len(self._seen) < MAX_SYMPTOMS and not self._seen.issuperset(symptoms)
+        return any(it not in self._seen for it in symptoms)
 
     def _credit_at(self, now_ms: int) -> int:
         earned_ms = max(0, now_ms - self._ended_ms) * BUDGET_PERMILLE // 1_000

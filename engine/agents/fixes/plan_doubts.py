@@ -196,18 +196,22 @@ def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int
 
 def _walk_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
     """Return a doubt if a restart does not remove a walk's cause, or if only a walk blames the service."""
-    cited = {cited_id(it, CitationKind.CHECK) for it in suspected.evidence[:1]}
-    for it in filter(None, (it.walked_cause for it in window.checks.critical(now_ms))):
-        kind = WALK_CAUSES.get(it.check)
-        if kind is None or it.services[:1] != (suspected.service,):
-            continue
-        if it.is_confirmed and not (kind.restart_helps or kind.is_reproduced):
-            why, step = "a restart does not remove the cause", "fix the cause by hand"
-            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
-        if it.check in cited and not it.is_confirmed:
-            why, step = "no test has confirmed the cause", "check the suspected cause"
-            return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, not kind.restart_helps)
-    return None
+    critical = window.checks.critical(now_ms)
+    walked = (it.walked_cause for it in critical if it.walked_cause is not None)
+    confirmed = {
+        it.check for it in walked if it.is_confirmed and it.services[:1] == (suspected.service,)
+    }
+    kinds = filter(None, map(WALK_CAUSES.get, confirmed))
+    if any(not (it.restart_helps or it.is_reproduced) for it in kinds):
+        why, step = "a restart does not remove the cause", "fix the cause by hand"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
+    cited = WALK_CAUSES.get(
+        "".join(cited_id(it, CitationKind.CHECK) for it in suspected.evidence[:1])
+    )
+    if cited is None or cited.id in confirmed.union(it.check.id for it in critical):
+        return None
+    why, step = "no test confirms the cause", "check the suspected cause"
+    return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=not cited.restart_helps)
 
 
 def _site_doubt(service: ServiceName, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:

@@ -13,6 +13,8 @@ from engine.checks.plugins.output import PluginOutput
 from engine.checks.plugins.settings import CommandCheckConfig
 
 MAX_TEXT_LINES = 4
+MAX_QUOTED_CHARS = 240
+"""A report shortens a longer summary, which would lose the end of the quotation."""
 _SEVERITIES = {0: FindingSeverity.INFO, 1: FindingSeverity.WARNING, 2: FindingSeverity.CRITICAL}
 _STATES = {0: "passes", 1: "warns", 2: "is critical"}
 
@@ -35,7 +37,7 @@ def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutp
     Raises:
         CheckUnavailableError: The exit code states no result.
     """
-    status = output.status.rstrip(".") or "the plugin printed nothing"
+    status = _quoted(output.status) if output.status else "the plugin printed nothing"
     if exit_code not in _SEVERITIES:
         how = f"exit code {exit_code}" if exit_code > 0 else f"signal {-exit_code}"
         raise CheckUnavailableError(f"The result is unknown ({how}): {status}.")
@@ -47,9 +49,17 @@ def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutp
         service=check.service,
         summary=f"The check {check.name} {_STATES[exit_code]}: {status}.",
         value=exit_code,
-        details=(*output.lines[:MAX_TEXT_LINES], *map(_described, output.measurements)),
+        details=(
+            *map(_quoted, output.lines[:MAX_TEXT_LINES]),
+            *map(_described, output.measurements),
+        ),
         measurements=output.measurements,
     )
+
+
+def _quoted(text: str) -> str:
+    """Mark a plugin's text as a log line, which it may be. An LLM then gets it only with consent."""
+    return f"“{text[:MAX_QUOTED_CHARS].replace('“', chr(34)).replace('”', chr(34))}”"
 
 
 def _described(it: Measurement) -> str:

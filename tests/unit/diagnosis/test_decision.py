@@ -187,11 +187,12 @@ def test_every_kind_of_a_walks_cause_is_a_candidate(check):
         (walked("walk.unresolved", DB), DB),
         (walked("walk.no_listener", DB, is_confirmed=False), DB),
         (walked("walk.logged_error", DB, is_confirmed=False), WEB),
-        (walked("walk.unresolved", PROXY), WEB),
+        (walked("walk.unresolved", PROXY), PROXY),
+        (walked("walk.unreachable", PROXY), WEB),
         (walked("walk.unresolved", "not-monitored"), WEB),
     ],
 )
-def test_only_a_tested_cause_in_a_callee_takes_the_blame_from_a_failing_caller(walk, blamed):
+def test_only_a_tested_cause_takes_the_blame_from_a_service_with_symptoms(walk, blamed):
     once = hypotheses_of(decide(evidence(walk, agreed=(SLOW,))))
     assert once[0].service == blamed
     assert hypotheses_of(decide(evidence(walk, agreed=once))) == once

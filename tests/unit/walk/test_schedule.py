@@ -31,6 +31,14 @@ def test_a_new_symptom_is_walked_at_once_although_the_budget_is_spent():
     assert len([it for it in times if 300_000 <= it <= 308_000]) >= 3
 
 
+def test_a_second_outage_of_a_site_is_a_new_symptom():
+    def symptoms_at(at_ms):
+        return {"shop", "wiki"} if at_ms < 30_000 or at_ms >= 300_000 else {"shop"}
+
+    times = walk_times(WalkSchedule(), lambda it: it, symptoms_at)
+    assert len([it for it in times if 300_000 <= it <= 308_000]) >= 3
+
+
 def test_a_symptom_that_comes_and_goes_is_new_only_once():
     times = walk_times(WalkSchedule(), lambda it: it, lambda it: {"shop", it // 2_000 % 2})
     assert len(times) * CPU_MS <= 3 * BURST_MS + HOUR_MS * BUDGET_PERMILLE // 1_000

@@ -87,8 +87,8 @@ async def test_a_plugin_that_hangs_is_killed_with_its_children(shared):
 def test_a_plugin_gets_neither_root_nor_the_variables_of_the_instance(monkeypatch):
     monkeypatch.setenv("SLACK_TOKEN", "private")
     script = 'echo "$(id -u) $(id -G) [$SLACK_TOKEN]"'
-    assert result_of("/bin/sh", "-c", script).summary.endswith(": 65534 65534 [].")
-    assert result_of("/usr/bin/id", "-un", user="daemon").summary.endswith(": daemon.")
+    assert result_of("/bin/sh", "-c", script).summary.endswith(": “65534 65534 []”.")
+    assert result_of("/usr/bin/id", "-un", user="daemon").summary.endswith(": “daemon”.")
     with pytest.raises(CheckUnavailableError, match="rights of root"):
         result_of("/usr/bin/id", user="00")
     with pytest.raises(PermissionError):
