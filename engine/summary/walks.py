@@ -100,7 +100,9 @@ def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:
     is_stronger = found.is_confirmed and not (stated and stated.is_confirmed)
     if stated is not None and not (is_stronger or _is_about(found, stated)):
         return []
-    lines = [f"{found.statement} {found.evidence}".rstrip()]
+    is_repeat = found.check in _WORDED_BY_MANAGER and stated and _is_about(found, stated)
+    text = found.evidence if is_repeat else f"{found.statement} {found.evidence}".rstrip()
+    lines = [text] if text else []
     is_useful = found.next_command and (found.is_repair or is_stronger or stated is None)
     return [*lines, f"Next: {found.next_command}"] if is_useful else lines
 
