@@ -4,8 +4,8 @@ from collections.abc import Collection, Hashable
 
 MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
 REST_FACTOR = 8
-"""While the inputs stay the same, the pause after a walk is at least this many times its CPU time."""
-BURST_MS = 4_000
+"""Once a cause is known and the inputs stay the same, the pause after a walk is at least this many times its CPU time."""
+BURST_MS = 8_000
 """The CPU time that the walks may use at once after a new symptom."""
 BUDGET_PERMILLE = 20
 """The share of one core that they may use afterwards. One walk in ``MAX_GAP_MS`` is always allowed."""
@@ -50,8 +50,10 @@ class WalkSchedule:
             return waited_ms >= MAX_GAP_MS
         if is_incomplete or inputs != self._inputs:
             return waited_ms >= MIN_GAP_MS
-        rest_ms = max(REPEAT_MS, REST_FACTOR * self._cpu_ms, (now_ms - self._changed_ms) // 6)
-        return waited_ms >= min(MAX_GAP_WITH_CAUSE_MS if has_cause else MAX_GAP_MS, rest_ms)
+        rest_ms = max(REPEAT_MS, (now_ms - self._changed_ms) // 6)
+        if not has_cause:  # The next request may log the error that leads to it.
+            return waited_ms >= min(MAX_GAP_MS, rest_ms)
+        return waited_ms >= min(MAX_GAP_WITH_CAUSE_MS, max(rest_ms, REST_FACTOR * self._cpu_ms))
 
     def record(
         self,

@@ -49,6 +49,12 @@ def test_a_walk_is_repeated_early_only_if_its_inputs_change():
     assert walk_times(WalkSchedule(), lambda it: it >= 3_000, span_ms=5_000) == [0, 3_000]
 
 
+def test_an_expensive_walk_without_a_cause_is_soon_repeated():
+    (schedule := WalkSchedule()).record(START_MS, 2_000, 2_000, {"shop"}, 0)
+    assert schedule.is_due(START_MS + 5_000, {"shop"}, 0, has_cause=False)
+    assert not schedule.is_due(START_MS + 5_000, {"shop"}, 0, has_cause=True)
+
+
 def test_a_clock_that_is_set_back_does_not_stop_the_walks():
     walk_times(schedule := WalkSchedule(), lambda _: 0, span_ms=5_000)
     assert schedule.is_due(START_MS - HOUR_MS, {"shop"}, 0, has_cause=True)
