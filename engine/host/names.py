@@ -159,9 +159,8 @@ def _identity(path: str) -> tuple[int, int] | None:
 def _is_denied(pid: int, user: User | None, path: str) -> bool:
     root = f"/proc/{pid}/root"
     with suppress(OSError):
-        # A test as the user costs a fork, which a public file does not need.
         is_public = Path(path).stat().st_mode & 0o444 == 0o444
-        if is_other(user) and not (is_public and ACL_ATTRIBUTE not in os.listxattr(path)):
+        if user and is_other(user) and not (is_public and ACL_ATTRIBUTE not in os.listxattr(path)):
             relative = path.removeprefix(f"{root}/")
             return not has_access(user, relative, os.R_OK, root)
     return False

@@ -94,8 +94,7 @@ async def _compare(fleet: Fleet, scenario: str, out: Path, peers: Path, span_s: 
             _report("measuring the healthy fleet")
             await asyncio.sleep(SETTLE_S)
             healthy = await _measure(peers, span_s)
-            if product.has_open_incident:
-                raise HarnessError("the healthy fleet has an incident")
+            was_healthy = not product.has_open_incident
             _report(f"measuring the outage {scenario}")
             line = shlex.join(("bash", str(fleet.directory / "break.sh"), scenario, "on"))
             if objection := (await shell.run(line, out, SCRIPT_TIMEOUT_S)).objection:
@@ -103,6 +102,8 @@ async def _compare(fleet: Fleet, scenario: str, out: Path, peers: Path, span_s: 
             await asyncio.sleep(OUTAGE_SETTLE_S)
             began = time.time()
             outage = await _measure(peers, span_s)
+            if not was_healthy:
+                raise HarnessError("the healthy fleet had an incident")
             if not (product.has_open_incident and any(it.failed for it in visitors.since(began))):
                 raise HarnessError("the outage did not last, or has no open incident")
         visits.cancel()

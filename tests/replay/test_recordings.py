@@ -25,8 +25,9 @@ RECORDINGS = find_recordings([RECORDINGS_DIR])
 MAX_TOTAL_BYTES = 20_000_000
 """The size that docs/how-to/replay.md states."""
 # On a fleet's own hosts, the product keeps its state in the home directory of root.
+# deploy and nodered are users of the fleets.
 MACHINE_PATH = re.compile(
-    rb"/(?:root(?!/\.local/state)|home|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/"
+    rb"/(?:root(?!/\.local/state)|home(?!/(?:deploy|nodered)\b)|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/"
 )
 
 
@@ -37,6 +38,7 @@ def test_a_recorded_scenario_is_no_worse_than_accepted_and_no_screen_contradicts
     result = replay_file(path, on_screens=screens.check)
     assert result.is_fault is not None, "nothing declares the right answer"
     assert result.regressions == ()
+    assert not result.score.is_plan_harmful
     assert screens.drawn
     assert screens.contradictions == {}
 
