@@ -141,11 +141,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--fleet",
-        action="append",
-        default=[],
         choices=("apps", "compose"),
         help="run the peers benchmark on this reference fleet, healthy and during an outage; it "
-        "needs root, and you can repeat this option (default: use idle HTTP services)",
+        "needs root (default: use idle HTTP services)",
     )
     parser.add_argument(
         "--clients",
@@ -343,13 +341,14 @@ def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], li
 
 
 def _peers(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
-    from lab.bench import fleet_cost, peer_cost
+    from lab.bench import peer_cost
     from lab.cli.scorecard import default_cache
+    from lab.scorecard import cost
 
-    fleets: list[str] = getattr(args, "fleet", [])
-    found = [] if fleets else peer_cost.bench(args.peers, args.idle)
-    for name in fleets:
-        found += fleet_cost.bench(name, args.peers, args.idle, default_cache(), sitting)
+    if fleet := getattr(args, "fleet", None):
+        found = cost.bench(fleet, args.peers, args.idle, default_cache(), sitting)
+    else:
+        found = peer_cost.bench(args.peers, args.idle)
     sitting(f"Load average {os.getloadavg()[0]:.1f} at the end.")
     return found
 

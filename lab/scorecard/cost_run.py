@@ -1,6 +1,6 @@
 """Measures Incident Commander and Netdata inside a reference fleet's namespaces.
 
-Usage: ``python -m lab.bench.fleet_cost_run FLEET SCENARIO PEERS SECONDS``. ``lab.bench.fleet_cost``
+Usage: ``python -m lab.scorecard.cost_run FLEET SCENARIO PEERS SECONDS``. ``lab.scorecard.cost``
 starts it. Both tools end with the fleet.
 """
 

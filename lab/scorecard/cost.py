@@ -8,11 +8,11 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from lab.bench import fleet_cost_run
 from lab.bench.figure import Figure
-from lab.bench.fleet_cost_run import FleetCost
 from lab.bench.peer_cost import CPU_TARGET, figure_of, missing_peers
 from lab.bench.peer_fleet import NETDATA, PRODUCT, RESULT
+from lab.scorecard import cost_run
+from lab.scorecard.cost_run import FleetCost
 from lab.scorecard.fleets import load_fleet
 from lab.scorecard.results import ResultStore
 from lab.scorecard.runner import FleetRunner
@@ -39,7 +39,7 @@ def bench(
     runner = FleetRunner(load_fleet(name), "", cache, ResultStore(cache / "results"), "", report)
     arguments = (name, OUTAGES[name], str(peers), str(span_s))
     visible = [str(peers)] if peers != Path("/") else []
-    out = asyncio.run(runner.run_module(fleet_cost_run.__name__, arguments, visible))
+    out = asyncio.run(runner.run_module(cost_run.__name__, arguments, visible))
     if out is None or not (out / RESULT).is_file():
         raise CommandError(f"the benchmark on {name} failed. The lines above name its log")
     return figures(name, msgspec.json.decode((out / RESULT).read_bytes(), type=FleetCost))
