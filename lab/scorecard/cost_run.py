@@ -9,6 +9,7 @@ import os
 import shlex
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -16,7 +17,7 @@ import msgspec
 from engine.core.procfs.read import read_all_process_stats
 from engine.host.processes import network_of, proc_text
 from lab.bench import netdata_process
-from lab.bench.peer_fleet import NETDATA, PRODUCT, RESULT, SETTLE_S, ToolCost, measure
+from lab.bench.peer_fleet import NETDATA, PRODUCT, RESULT, SETTLE_S, ToolCost, measure, process_tree
 from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
 from lab.scorecard.installed_product import ON_HOST, InstalledProduct
 from lab.scorecard.player import POLL_S, READY_TIMEOUT_S, SCRIPT_TIMEOUT_S
@@ -42,26 +43,40 @@ def _report(text: str) -> None:
     os.write(1, f"{text}\n".encode())
 
 
-def _first_process(word: str) -> int:
-    """Return the oldest process in this network namespace that has ``word`` in its command."""
+def _top_processes(word: str) -> list[int]:
+    """Return the processes of this network namespace with ``word`` in their command, without descendants.
+
+    An installation by root has one for the engine and one for the actuator.
+    """
     own = network_of("self")
     found = [
-        (it.start_ticks, it.pid)
+        it.pid
         for it in read_all_process_stats()
         if network_of(it.pid) == own and word in proc_text(it.pid, "cmdline").split("\0")
     ]
     if not found:
         raise HarnessError(f"no process of {word} is running")
-    return min(found)[1]
+    below = {child for it in found for child in process_tree(it) if child != it}
+    return [it for it in found if it not in below]
 
 
 async def _measure(peers: Path, span_s: float) -> dict[str, ToolCost]:
     words = {PRODUCT: MAIN[1], NETDATA: str(peers / netdata_process.PROGRAM)}
-    roots = {name: _first_process(it) for name, it in words.items()}
+    tops = {name: _top_processes(it) for name, it in words.items()}
+    roots = {str(pid): pid for pids in tops.values() for pid in pids}
     found = await asyncio.to_thread(measure, roots, lambda: time.sleep(span_s))
-    if ended := [name for name, it in found.items() if not it.processes]:
-        raise HarnessError(f"{ended[0]} has exited")
-    return found
+    if not all(it.processes for it in found.values()):
+        raise HarnessError("a measured process has exited")
+    return {name: _total([found[str(it)] for it in pids]) for name, pids in tops.items()}
+
+
+def _total(parts: Sequence[ToolCost]) -> ToolCost:
+    return ToolCost(
+        sum(it.cpu_percent for it in parts),
+        sum(it.pss_mb for it in parts),
+        sum(it.processes for it in parts),
+        sum(it.written_mb_per_hour for it in parts),
+    )
 
 
 async def _start_netdata(fleet: Fleet, out: Path, peers: Path) -> None:
