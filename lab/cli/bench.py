@@ -140,7 +140,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "the monitoring tools that the peers benchmark compares with (default: /)",
     )
     parser.add_argument(
-        "--fleet",
+        "--with-fleet",
+        dest="fleet",
         choices=("apps", "compose"),
         help="run the peers benchmark on this reference fleet, healthy and during an outage; it "
         "needs root (default: use idle HTTP services)",
