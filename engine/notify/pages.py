@@ -22,7 +22,7 @@ _IN_HEADLINE = frozenset(
 def phone_lines(message: NotificationMessage, zone: tzinfo | None) -> list[NotificationField]:
     """Return the lines below a headline that has the impact, the cause and the next step.
 
-    A page about one incident keeps the failing hop, its commands and all that an approval needs.
+    A page about one incident keeps the failing hop, its advice and all that an approval needs.
     A link or a command leads to the rest. Any other message keeps all its lines.
     """
     lines = lines_of(message, zone)
@@ -35,7 +35,7 @@ def phone_lines(message: NotificationMessage, zone: tzinfo | None) -> list[Notif
     if any(it.label == FieldLabel.REQUEST_PATH and "“" in it.words for it in lines):
         omitted.add(FieldLabel.LOG)  # The failing hop quotes the error.
     if message.stage is NotificationStage.PEOPLE and message.do:
-        omitted |= {FieldLabel.NEXT_STEP, FieldLabel.DIFF}
+        omitted.add(FieldLabel.DIFF)
     kept = [
         it
         for it in lines

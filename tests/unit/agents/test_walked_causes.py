@@ -96,7 +96,7 @@ def test_a_page_on_a_phone_repeats_nothing_and_leads_to_the_rest():
         FieldLabel.SUSPECTED: "web cannot resolve mail",
         FieldLabel.REQUEST_PATH: "✗ web resolves mail",
         FieldLabel.NEXT_COMMAND: "getent ahosts mail",
-        FieldLabel.UNDO_COMMAND: "undo 4dc3",
+        FieldLabel.NEXT_STEP: "correct the name",
     }
     facts = tuple(NotificationField(*it) for it in fields.items())
     title, cause = "shop.test: web cannot resolve mail", StatedCause(WEB, "errors")
@@ -106,7 +106,7 @@ def test_a_page_on_a_phone_repeats_nothing_and_leads_to_the_rest():
         return NotificationMessage("n", "shop", stage, title, facts, **known)
 
     *kept, details = phone_lines(message(NotificationStage.PEOPLE), None)
-    assert [it.label for it in kept] == [FieldLabel.REQUEST_PATH, FieldLabel.UNDO_COMMAND]
+    assert [it.label for it in kept] == [FieldLabel.REQUEST_PATH, FieldLabel.NEXT_STEP]
     assert details.words.endswith(" incident show 7")
     resolved = message(NotificationStage.OVER)
     assert phone_lines(resolved, None) == lines_of(resolved, None)
