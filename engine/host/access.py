@@ -1,8 +1,7 @@
 """Asks the kernel whether another user may access a path, without starting a process.
 
 Each thread of a Linux process has its own file system ids. A thread that takes those of a user loses
-root's rights over files, and that user cannot signal it (setfsuid(2), capabilities(7)). A fork of a
-large process for the same question takes far longer.
+root's rights over files, and that user cannot signal it (setfsuid(2), capabilities(7)).
 """
 
 import ctypes

@@ -1,7 +1,7 @@
 """Decides what a message shows of the walk along a failing request. No I/O.
 
-A message has one cause. The walk's cause words the leading suspect if both are about one service,
-and is left out if the diagnosis has settled on another, unless only the walk has a proof.
+A message has one cause. If the walk and the leading suspect name the same service, the message uses
+the walk's sentence. Otherwise it omits the walk's cause, unless that is the only confirmed one.
 """
 
 from collections.abc import Sequence

@@ -127,12 +127,11 @@ PAGE_FILE = _kind(
     FaultKind.ERRORS,
 )
 
-PROCESS_CAUSES = (KILLED, STOPPED, EXITED, SUSPENDED)
-"""The causes that a service's manager reports as well."""
 WALK_CAUSES: Mapping[str, Check] = {
     it.id: it
     for it in (
-        *(*WALK_CHECKS, *PROCESS_CAUSES, THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED),
+        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED),
+        *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED),
         *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
     )
 }
