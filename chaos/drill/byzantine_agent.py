@@ -303,7 +303,7 @@ def choose_byzantine_agent(kind: str, agents: Sequence[AgentId]) -> AgentId:
 
 
 async def _run_byzantine_agent(paths: DataPaths, agent: AgentId, kind: str) -> None:
-    from engine.server.agent_process import (
+    from engine.server.agent.agent_process import (
         run_agent,  # Drills import this module only for its names.
     )
 

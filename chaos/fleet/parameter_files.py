@@ -21,7 +21,7 @@ from chaos.fleet.stores import CACHE_MB
 from chaos.fleet.wiring import MAX_INSTANCES
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, SetParameter
-from engine.remediation.orchestrators.custom_parameters import MAX_CUSTOM_PARAMETERS
+from engine.platforms.custom_parameters import MAX_CUSTOM_PARAMETERS
 
 POLL_S = 0.2
 MAX_REQUEST_BYTES = 64

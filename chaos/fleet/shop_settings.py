@@ -9,7 +9,7 @@ from engine.consensus.cluster.fleet_manifest import Endpoints, read_manifest
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
-from engine.remediation.orchestrators.supervisord import find
+from engine.integrations.supervisord import find
 
 CONFINED = """\
 # The demo reads nothing on this machine but the shop.

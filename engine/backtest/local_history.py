@@ -28,7 +28,7 @@ from engine.backtest.log_counts import LogLineCounter, is_rotated_file, parse_li
 from engine.backtest.source_coverage import SourceCoverage
 from engine.core.codec import Malformed
 from engine.core.process.parent_watch import die_with_parent_hook
-from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.platforms.tool_query import ToolQueryError, query_tool
 from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogFormat, LogReader
 from engine.telemetry.service_names import ServiceNames
 

@@ -12,7 +12,7 @@ from engine.backtest.analysis import BacktestIncident
 from engine.backtest.fleet_history import previous_release
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import RiskLevel
-from engine.remediation.orchestrators.discovered import kind_of
+from engine.platforms.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 
 __all__ = [

@@ -51,7 +51,7 @@ from engine.incidents.postmortem.blocks import (
     TableBlock,
 )
 from engine.incidents.postmortem.escaping import escape_markdown
-from engine.remediation.orchestrators.discovered import pluralize
+from engine.platforms.discovered import pluralize
 from engine.telemetry.context import ChangeEvent
 
 __all__ = [

@@ -16,9 +16,9 @@ from engine.checks.synthetic.collectors import (
     synthetic_collectors,
 )
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.read.haproxy_runtime import server_collectors
 from engine.checks.traffic.read.sockets import SocketCollector
 from engine.checks.unmatched_settings import SettingsCollector
+from engine.integrations.haproxy.runtime import server_collectors
 from engine.topology.model import Connection
 
 

@@ -22,6 +22,7 @@ from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.priority import lower_thread_priority
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
+from engine.host.readings import strand
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
 
@@ -137,7 +138,7 @@ class CheckScheduler:
             collectors = await self._add_collectors(self._current_services())
             for is_first in (True, False):
                 group = (it for it in collectors if it.runs_first is is_first)
-                await asyncio.gather(*(self._collect(it, once=True) for it in group))
+                await asyncio.gather(*map(self._collect_once, group))
         finally:
             self._close()
         return self.report
@@ -215,6 +216,10 @@ class CheckScheduler:
                     await self._deepened.wait()
         shortest_s = min(collector.deep_interval_s, collector.interval_s)
         await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
+
+    async def _collect_once(self, collector: Collector) -> None:
+        with strand(collector.name):
+            await self._collect(collector, once=True)
 
     async def _collect(self, collector: Collector, *, once: bool) -> None:
         """Run ``collector`` once and record its result. A scheduled run that times out continues in its thread."""

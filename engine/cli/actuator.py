@@ -13,7 +13,7 @@ from engine.cli.component import (
     run_component,
 )
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.server.actuator_process import RemoteActuatorAddresses, run_actuator
+from engine.server.actuator.actuator_process import RemoteActuatorAddresses, run_actuator
 from engine.stream import local_instances
 
 __all__ = ["add_arguments", "run"]

@@ -172,7 +172,7 @@ def run(args: argparse.Namespace) -> int:
         )
     if not 0 <= args.generation <= MAX_GENERATIONS:
         raise CommandError(f"--generation must be between 0 and {MAX_GENERATIONS}", exit_code=2)
-    from engine.server.agent_process import run_agent  # Slow; most importers do not need it.
+    from engine.server.agent.agent_process import run_agent  # Slow; most importers do not need it.
 
     paths = paths_of(args)
     prioritize(paths)

@@ -5,8 +5,8 @@ from pathlib import Path
 from engine.config.loader import EngineSettings, read_settings
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.rights import without_rights
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.kubernetes.rights import without_rights
 
 __all__ = ["print_permission_cleanup"]
 

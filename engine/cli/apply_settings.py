@@ -8,7 +8,7 @@ from engine.cli.instance_config import pending_settings
 from engine.cli.settings_reload import has_live_changes
 from engine.config.loader import read_settings
 from engine.core.paths import DataPaths
-from engine.server.agent_replacement import MAIN
+from engine.server.agent.agent_replacement import MAIN
 
 __all__ = ["apply_fleet_if_changed", "run_set_command"]
 

@@ -21,19 +21,19 @@ from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_files import toml_text
-from engine.remediation.orchestrators.registry import ORCHESTRATORS
+from engine.platforms.registry import ORCHESTRATORS
 
 if TYPE_CHECKING:
     from engine.checks.sites.settings import SiteConfig
     from engine.config.discovery.scan import ScanResult
     from engine.config.loader import ProbeConfig
-    from engine.remediation.orchestrators.discovered import (
+    from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
+    from engine.platforms.discovered import (
         DiscoveredEntryPoint,
         DiscoveredService,
         DiscoveryResult,
     )
-    from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
-    from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
+    from engine.platforms.discovery_options import DiscoveryOptions
 
 __all__ = ["add_arguments", "add_discovery_arguments", "add_to_settings", "discovery_scope", "run"]
 
@@ -243,7 +243,7 @@ def run(args: argparse.Namespace) -> int:
 def _configured_services(file: Path) -> "list[DiscoveredService]":
     """Return the services in the settings ``file``. ``add_to_settings`` reports errors in the file."""
     from engine.config.loader import read_settings
-    from engine.remediation.orchestrators.discovered import DiscoveredService
+    from engine.platforms.discovered import DiscoveredService
 
     try:
         manifest = read_settings(file)[1]
@@ -296,10 +296,10 @@ async def discovery_scope(
     args: argparse.Namespace, questions: TerminalPrompter
 ) -> "DiscoveryOptions":
     """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
-    from engine.remediation.orchestrators.discovery_options import PROMETHEUS, DiscoveryOptions
-    from engine.remediation.orchestrators.docker.find import docker_host
-    from engine.remediation.orchestrators.kubernetes.find import kubernetes_context
-    from engine.remediation.orchestrators.kubernetes.inventory import is_local_host
+    from engine.integrations.docker.find import docker_host
+    from engine.integrations.kubernetes.find import kubernetes_context
+    from engine.integrations.kubernetes.inventory import is_local_host
+    from engine.platforms.discovery_options import PROMETHEUS, DiscoveryOptions
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(
@@ -390,7 +390,7 @@ def _configured_probe(
     """
     from engine.config.discovery.probe_target import service_for_url
     from engine.config.loader import read_settings
-    from engine.remediation.orchestrators.discovered import DiscoveredEntryPoint
+    from engine.platforms.discovered import DiscoveredEntryPoint
 
     try:
         settings, manifest, _ = read_settings(file)

@@ -7,7 +7,7 @@ from engine.checks.datastores.database import FIX_PERMISSION
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.escaping import plain
-from engine.server.check_socket import read_report
+from engine.server.delivery.check_socket import read_report
 
 __all__ = ["database_rights"]
 

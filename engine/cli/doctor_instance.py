@@ -23,8 +23,8 @@ from engine.core.process.instance_lock import is_locked
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
-from engine.server.actuator_status import wait_for_actuator
-from engine.server.notifier_client import notify_settings_of
+from engine.server.actuator.actuator_status import wait_for_actuator
+from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow

@@ -22,9 +22,9 @@ from engine.core.lifecycle import OrchestratorPhase
 from engine.incidents.git_changes import repository_error
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.mcp.tool_results import sanitize_line
-from engine.remediation.orchestrators.custom_parameters import CustomParameter
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.user_commands import missing_interpreter
+from engine.platforms.custom_parameters import CustomParameter
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.user_commands import missing_interpreter
 from engine.remediation.resources.bindings import (
     CommandBinding,
     LocalBinding,
@@ -183,7 +183,7 @@ async def _prometheus_findings(
     server: PrometheusConfig, settings: EngineSettings, manifest: Manifest
 ) -> list[DoctorFinding]:
     """Check that the Prometheus ``server`` responds, and list what is read and what is left out."""
-    from engine.server.exporter_checks import service_names
+    from engine.server.checks.exporter_checks import service_names
     from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
     from engine.telemetry.adapters.prometheus_discovered import LiveReading
 

@@ -11,9 +11,9 @@ from engine.cli.engine_state import connected_link
 from engine.cli.node_selection import local_node_links
 from engine.consensus.cluster.instances import ENGINE_NODE
 from engine.core.codec import Malformed
+from engine.server.diagnostics.walk_crossing import continue_walk
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.query_protocol import HopRequest
-from engine.server.walk_crossing import continue_walk
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.queries import HopQuery, QueryFailed

@@ -12,8 +12,8 @@ from engine.config.discovery.probe_target import for_in_cluster_engine
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
-from engine.remediation.orchestrators.discovered import DiscoveredEntryPoint, DiscoveredService
-from engine.remediation.orchestrators.discovery_options import KubeContext
+from engine.platforms.discovered import DiscoveredEntryPoint, DiscoveredService
+from engine.platforms.discovery_options import KubeContext
 
 __all__ = ["check_installable", "install_engine", "probe_for_target", "uninstall_engine"]
 

@@ -22,11 +22,11 @@ from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
-from engine.remediation.orchestrators.discovered import DiscoveredService
-from engine.remediation.orchestrators.discovery_options import KubeContext
-from engine.remediation.orchestrators.docker.find import docker_address, docker_host
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.server.agent_replacement import MAIN
+from engine.integrations.docker.find import docker_address, docker_host
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.platforms.discovered import DiscoveredService
+from engine.platforms.discovery_options import KubeContext
+from engine.server.agent.agent_replacement import MAIN
 
 __all__ = ["check_image", "host_view_for", "install_in_cluster", "install_with_compose", "remove"]
 

@@ -34,9 +34,9 @@ from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
-from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
+from engine.platforms.registry import ORCHESTRATORS, binding_types
 from engine.remediation.resources.bindings import on_this_machine
-from engine.server.agent_replacement import MAIN
+from engine.server.agent.agent_replacement import MAIN
 from engine.server.data_dir.ownership import reclaim_ownership, require_no_linked_data
 from engine.server.isolation.accounts import remove_process_users, user_name
 from engine.stream import local_instances

@@ -18,7 +18,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.logging_setup import log_plain_text
 from engine.core.process.priority import raise_priority
-from engine.server.agent_replacement import MAIN
+from engine.server.agent.agent_replacement import MAIN
 from engine.server.data_dir.ownership import isolate
 from engine.server.isolation.accounts import ENGINE_USER, ensure_user
 from engine.server.nodes.directories import local_node_dirs

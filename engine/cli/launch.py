@@ -29,7 +29,7 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
 from engine.core.process.terminal import TerminalHangupGuard
 from engine.core.types import Policy
-from engine.server.agent_replacement import MAIN
+from engine.server.agent.agent_replacement import MAIN
 from engine.stream import local_instances
 
 __all__ = ["apply_fleet_if_changed", "launch_engine"]

@@ -44,7 +44,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, Policy, ServiceName, StopQuery
 from engine.host.processes import proc_text
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 
 __all__ = ["offer_accounts", "offer_monitoring_accounts"]
 

@@ -12,7 +12,6 @@ from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.supervisor import read_states
 from engine.core.types import (
     AgentId,
@@ -22,6 +21,7 @@ from engine.core.types import (
     MemberEnrolled,
     MemberMoved,
 )
+from engine.host.cpu_time import cpu_seconds
 from engine.server.nodes.agent_placement import ENGINE_HOST, plan_agent_moves
 from engine.server.nodes.engine_reporter import ENGINE, reporting_key
 from engine.server.nodes.enrolment import hosted_at, reported_cpu_s, set_hosted_agents

@@ -10,7 +10,7 @@ from engine.checks.printing import report_lines
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.incidents.views.status_report import fleet_status, status_object
-from engine.server.check_socket import read_report
+from engine.server.delivery.check_socket import read_report
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.query_protocol import FleetStatusRequest, PrintedStatus
 from engine.stream.link import EngineUnavailable

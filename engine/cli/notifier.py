@@ -4,7 +4,7 @@ import argparse
 
 from engine.cli.component import add_private_dir, add_required_data_dir, prioritize, run_component
 from engine.core.paths import DataPaths
-from engine.server.notifier_process import run_notifier, until_replaced
+from engine.server.notifier.notifier_process import run_notifier, until_replaced
 
 __all__ = ["add_arguments", "run"]
 

@@ -44,7 +44,7 @@ from engine.notify.settings import (
     read_notify_config,
 )
 from engine.server.external_monitor.notifier import read_notify_settings
-from engine.server.notifier_process import read_notifier_config
+from engine.server.notifier.notifier_process import read_notifier_config
 from engine.stream.local_instances import live_instances
 from engine.web.key import load_or_create_link_key
 from engine.web.link_revocations import LinkRevocations

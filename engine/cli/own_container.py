@@ -7,8 +7,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from engine.cli import CommandError
-from engine.remediation.orchestrators.docker.inventory import OWN_LABEL
-from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.integrations.docker.inventory import OWN_LABEL
+from engine.platforms.tool_query import ToolQueryError, query_tool
 
 __all__ = [
     "DOCKER_RUN_OPTIONS",

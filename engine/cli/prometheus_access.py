@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from engine.cli import CommandError
 
 if TYPE_CHECKING:
-    from engine.remediation.orchestrators.discovery_options import PrometheusAccess
+    from engine.platforms.discovery_options import PrometheusAccess
 
 _HELP = {
     "tenant": (
@@ -44,7 +44,7 @@ def prometheus_access(args: argparse.Namespace, prefix: str = "") -> "Prometheus
     Raises:
         CommandError: A value is invalid.
     """
-    from engine.remediation.orchestrators.discovery_options import PrometheusAccess
+    from engine.platforms.discovery_options import PrometheusAccess
     from engine.telemetry.adapters.prometheus_settings import TENANT_PATTERN, USERNAME_PATTERN
 
     tenant, token_file, username = (

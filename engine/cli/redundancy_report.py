@@ -13,7 +13,7 @@ from engine.server.nodes.agent_placement import ENGINE_HOST
 from engine.server.nodes.enrolment import server_at
 from engine.server.nodes.redundancy import REDUNDANT_BUS_SERVERS, Layout, survival
 from engine.server.nodes.standby_registry import StandbyRegistry
-from engine.server.notifier_client import notify_settings_of
+from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.state import Health, NodeRole, ScreenState
 
 __all__ = ["layout_of", "redundancy_findings"]

@@ -32,7 +32,7 @@ from engine.server.nodes.bus_servers import FIRST_PORT, BusServers
 from engine.server.nodes.redundancy import REDUNDANT_BUS_SERVERS, choose_bus_nodes
 from engine.server.nodes.reports import ENGINE
 from engine.server.nodes.standby_registry import StandbyRegistry
-from engine.server.notifier_client import notify_settings_of
+from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.local_instances import EngineLocator
 from engine.stream.state import Health, NodeRole, ScreenState
 

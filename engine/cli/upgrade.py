@@ -28,7 +28,11 @@ from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.release import release_on_disk, version_running
 from engine.core.types import AuthorId, CatalogueUpgraded, CommandId
-from engine.server.actuator_status import actuator_problem, read_actuator_status, wait_for_actuator
+from engine.server.actuator.actuator_status import (
+    actuator_problem,
+    read_actuator_status,
+    wait_for_actuator,
+)
 from engine.server.nodes.reports import ENGINE
 from engine.stream.local_instances import EngineLocator
 

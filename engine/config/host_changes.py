@@ -26,9 +26,9 @@ from engine.core.types import (
     ServiceName,
     WorkloadsChanged,
 )
-from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of, service_kind
-from engine.remediation.orchestrators.docker.binding import Docker
-from engine.remediation.orchestrators.process.binding import UnmanagedProcess
+from engine.integrations.docker.binding import Docker
+from engine.integrations.process.binding import UnmanagedProcess
+from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
 from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
 from engine.topology.model import Connection, Omission, Provenance
 from engine.topology.references import References

@@ -9,12 +9,12 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.core.codec import digest_of, encode
-from engine.remediation.orchestrators.base_binding import (
+from engine.platforms.base_binding import (
     NON_IDENTITY_FIELDS,
     OrchestratorBinding,
     fields_of,
 )
-from engine.remediation.orchestrators.registry import ORCHESTRATORS
+from engine.platforms.registry import ORCHESTRATORS
 from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
 
 HOST_TOOLS = tuple(it for it in ORCHESTRATORS if it not in ("kubernetes", "command"))

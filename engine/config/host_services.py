@@ -1,7 +1,7 @@
 """Describes the services that run without a container for the observers of changes. No I/O."""
 
 from engine.changes.host.launch import HostService
-from engine.remediation.orchestrators.pm2.binding import Pm2
+from engine.integrations.pm2.binding import Pm2
 from engine.remediation.resources.bindings import Binding, CommandBinding, Supervisord, Systemd
 
 

@@ -37,17 +37,17 @@ from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import SignalKind
-from engine.llm.mcp.settings import ExternalMcpServerConfig
-from engine.llm.settings import LlmConfig
-from engine.notify.settings import NotifyConfig
-from engine.recording.settings import RecordingConfig
-from engine.remediation.orchestrators.command_safety import objection_to
-from engine.remediation.orchestrators.custom_parameters import ParameterizedBinding
-from engine.remediation.orchestrators.kubernetes.namespace_settings import (
+from engine.integrations.kubernetes.namespace_settings import (
     KubernetesConfig,
     watched_namespaces,
     workload_path,
 )
+from engine.llm.mcp.settings import ExternalMcpServerConfig
+from engine.llm.settings import LlmConfig
+from engine.notify.settings import NotifyConfig
+from engine.platforms.command_safety import objection_to
+from engine.platforms.custom_parameters import ParameterizedBinding
+from engine.recording.settings import RecordingConfig
 from engine.remediation.resources.bindings import (
     Binding,
     CommandBinding,

@@ -24,9 +24,9 @@ from engine.core.types import (
     WorkloadLink,
     WorkloadsChanged,
 )
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.candidates import Candidate
-from engine.remediation.orchestrators.kubernetes.namespace_settings import workload_path
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.kubernetes.candidates import Candidate
+from engine.integrations.kubernetes.namespace_settings import workload_path
 
 __all__ = ["WorkloadDifferences", "WorkloadKey", "key_of", "reports_for"]
 

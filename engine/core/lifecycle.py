@@ -166,7 +166,7 @@ class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 class OrchestratorReading(Protocol):
     """The status of one service as read from its orchestrator in one poll.
 
-    ``engine.remediation.orchestrators.status_parsing.ObservedState`` implements this protocol.
+    ``engine.platforms.status_parsing.ObservedState`` implements this protocol.
     """
 
     @property

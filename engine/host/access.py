@@ -10,6 +10,7 @@ import os
 import threading
 
 from engine.host.as_user import CALL_TIMEOUT_S, holds_for, is_other
+from engine.host.readings import reading
 from engine.host.users import User
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
@@ -21,6 +22,7 @@ _UNSUPPORTED = (errno.ENOSYS, errno.EPERM)
 """An old seccomp profile answers an unknown call with EPERM."""
 
 
+@reading("file.access_as")
 def has_access(user: User, path: str, mode: int, directory: str = "/") -> bool:
     """Check ``os.access`` as ``user``. A relative path starts at ``directory``, which root enters.
 

@@ -19,6 +19,8 @@ from functools import partial
 from pathlib import Path
 
 from engine.core.process.priority import lower_child_priority, normal_priority_hook
+from engine.host.identity import is_root
+from engine.host.readings import reading
 from engine.host.users import User
 
 CALL_TIMEOUT_S = 30.0
@@ -32,7 +34,7 @@ _DYNAMIC_STATE = Path("/var/lib/private")
 
 def is_other(user: User | None) -> bool:
     """Check whether acting as ``user`` takes a change of ids that this process can make."""
-    return user is not None and user.uid != 0 and os.geteuid() == 0
+    return user is not None and user.uid != 0 and is_root()
 
 
 def call_as(user: User | None, operation: Callable[[], object], directory: str = "/") -> None:
@@ -63,11 +65,13 @@ def call_as(user: User | None, operation: Callable[[], object], directory: str =
         raise OSError(code, os.strerror(code))
 
 
+@reading("file.may_read")
 def may_read(user: User, real_path: str, inode: int) -> bool:
     """Check whether ``user`` can reach and read the file that has ``inode``."""
     return _holds(user, real_path, lambda it: it.stat().st_ino == inode and os.access(it, os.R_OK))
 
 
+@reading("file.may_change")
 def may_change(user: User, real_path: str) -> bool:
     """Check whether ``user`` can write, replace or create a file."""
 
@@ -214,6 +218,7 @@ def _error_number(pid: int) -> int:
     return code if code >= 0 else errno.ETIMEDOUT
 
 
+@reading("account.variables")
 def default_variables(user: User | None) -> dict[str, str]:
     """Return the minimal environment of a program that runs as ``user``."""
     found = {"PATH": SYSTEM_PATH if user else os.environ.get("PATH", SYSTEM_PATH), "LC_ALL": "C"}

@@ -21,6 +21,7 @@ import msgspec
 import structlog
 
 from engine.host.confined_init import HEADER, READY
+from engine.host.readings import current_host, unrecorded
 
 START_TIMEOUT_S = 30.0
 CALL_TIMEOUT_S = 5.0
@@ -81,7 +82,7 @@ class ConfinedWorker:
         Raises:
             WorkerError: The worker did not start this time.
         """
-        with self._lock:
+        with self._lock, unrecorded():
             self._running_process()
             return self._obstacle
 
@@ -92,7 +93,7 @@ class ConfinedWorker:
             WorkerError: There is no result.
         """
         number = self._functions.index(function)
-        with self._lock:
+        with self._lock, unrecorded():
             if process := self._running_process():
                 request = msgspec.msgpack.encode(argument)
                 try:
@@ -108,10 +109,12 @@ class ConfinedWorker:
 
     def close(self) -> None:
         """End the worker. A later call starts another."""
-        with self._lock:
+        with self._lock, unrecorded():
             self._stop()
 
     def _running_process(self) -> "_WorkerProcess | None":
+        if not current_host().is_this_machine:
+            return None  # A replay starts no process.
         if self._process is not None and self._process.is_running:
             return self._process
         self._stop()

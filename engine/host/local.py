@@ -1,12 +1,14 @@
 """The one interface through which observers send anything to this machine's services, or run a program.
 
 Each method that a target can notice requires a test from ``effects.py``. The import contract
-``active`` keeps observers from the modules below this one.
+``active`` keeps observers from the modules below this one. A method that returns a connection or a
+session is no reading, so its caller declares the whole exchange as one.
 """
 
 import asyncio
 import errno
 import os
+import re
 import socket
 import ssl
 from collections import Counter
@@ -29,8 +31,14 @@ from engine.host.handshakes import handshake, handshake_all
 from engine.host.http_exchange import PageRequest, exchange
 from engine.host.http_messages import PageReply
 from engine.host.names import ProcessResolver, Resolution
-from engine.host.sandbox import ExecutionContext, SandboxResult, run_in_sandbox
-from engine.host.sockets import Endpoint, Owner, open_socket, socket_in_network
+from engine.host.readings import reading
+from engine.host.sandbox import (
+    ExecutionContext,
+    SandboxResult,
+    SandboxUnavailableError,
+    run_in_sandbox,
+)
+from engine.host.sockets import Endpoint, Owner, open_socket
 from engine.host.users import User
 
 if TYPE_CHECKING:
@@ -58,6 +66,36 @@ class ProgramOutput(NamedTuple):
     stderr: bytes
 
 
+_TIME = re.compile(r"@\d{9,}(?:\.\d+)?|^\d{10}(?:\.\d+)?$")
+
+
+def _program_key(
+    _host: object, _test: ProgramTest, argv: Sequence[str], *_: object, **options: object
+) -> object:
+    return [_TIME.sub("TIME", it) for it in argv], options.get("user")
+
+
+def _sandbox_key(
+    _host: object,
+    _test: SandboxTest,
+    argv: Sequence[str],
+    context: ExecutionContext,
+    *_: object,
+    **_options: object,
+) -> object:
+    return list(argv), context.user, context.directory
+
+
+def _page_key(_host: object, _test: RequestTest, request: PageRequest) -> object:
+    names = [value for name, value in request.headers if name.lower() == "host"]
+    return request.endpoint, request.target, request.tls_name, names
+
+
+@reading("test.ports", key=lambda endpoints, _: frozenset(endpoints))
+def _test_ports(endpoints: Sequence[Endpoint], timeout_s: float, /) -> dict[Endpoint, int]:
+    return handshake_all(endpoints, timeout_s)
+
+
 class LocalHost:
     """Runs active tests on the machine of this process."""
 
@@ -65,6 +103,7 @@ class LocalHost:
         self.counts = Counter[ActiveTest]()
         """How often each test has started, for the report of ``inspect``."""
 
+    @reading("test.socket")
     def test_socket(
         self, endpoint: Endpoint, timeout_s: float, user: User | None = None
     ) -> int | None:
@@ -77,7 +116,7 @@ class LocalHost:
 
     def test_ports(self, endpoints: Iterable[Endpoint], timeout_s: float) -> dict[Endpoint, int]:
         """Test many TCP ports at once, as ``test_socket`` does. An impossible test is left out."""
-        return handshake_all(endpoints, timeout_s)
+        return _test_ports(tuple(endpoints), timeout_s)
 
     def connect(
         self, test: ConnectionTest | RequestTest, endpoint: Endpoint, timeout_s: float
@@ -132,11 +171,6 @@ class LocalHost:
             keeps_connections=keeps_connections,
         )
 
-    def socket_table(self, network_pid: int) -> socket.socket:
-        """Return a netlink socket on which the kernel lists the sockets in a process's network."""
-        sock_diag = 4
-        return socket_in_network(network_pid, socket.AF_NETLINK, socket.SOCK_RAW, sock_diag)
-
     def connect_for_login(
         self, test: LoginTest, endpoint: Endpoint, timeout_s: float, peer: Owner | None = None
     ) -> socket.socket:
@@ -150,6 +184,7 @@ class LocalHost:
         self.counts[test] += 1
         return open_socket(endpoint, timeout_s, peer)
 
+    @reading("test.page", key=_page_key)
     def request_page(self, test: RequestTest, request: PageRequest) -> PageReply:
         """Send one GET request, and follow no redirect. ``test`` is why the page may be requested.
 
@@ -159,6 +194,7 @@ class LocalHost:
         self.counts[test] += 1
         return exchange(request)
 
+    @reading("test.name")
     def look_up(self, name: str) -> tuple[str, ...]:
         """Return the IP addresses that this process's resolver gives for a name. This call blocks.
 
@@ -175,6 +211,7 @@ class LocalHost:
         """Return a resolver with the files and the network of a process, and the rights of ``user``."""
         return ProcessResolver(pid, user)
 
+    @reading("machine.has_address")
     def has_address(self, address: str) -> bool:
         """Check whether an IP address belongs to this machine."""
         try:
@@ -184,6 +221,7 @@ class LocalHost:
             return False
         return True
 
+    @reading("test.sandbox", key=_sandbox_key, classes=(SandboxUnavailableError,))
     def run_sandboxed(
         self,
         test: SandboxTest,
@@ -200,6 +238,7 @@ class LocalHost:
         self.counts[test] += 1
         return run_in_sandbox(argv, context, timeout_s, inputs)
 
+    @reading("test.program", key=_program_key)
     def run(
         self,
         test: ProgramTest,
@@ -222,6 +261,7 @@ class LocalHost:
         done = run_as(user, argv, timeout_s, variables=variables, stdin=stdin, is_query=is_query)
         return ProgramOutput(done.returncode, done.stdout, done.stderr)
 
+    @reading("test.plugin")
     def run_plugin(self, argv: Sequence[str], user: User | None, timeout_s: float) -> ProgramOutput:
         """Run a program that the settings name, as ``user`` or else as this process's user.
 

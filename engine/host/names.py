@@ -13,7 +13,9 @@ from typing import NamedTuple
 
 from engine.host.access import has_access
 from engine.host.as_user import is_other
-from engine.host.processes import network_of, path_in_root, regular_text
+from engine.host.files import regular_text, status_or_none
+from engine.host.processes import network_of, path_in_root
+from engine.host.readings import reading
 from engine.host.sockets import socket_in_network
 from engine.host.users import ACL_ATTRIBUTE, User
 
@@ -101,6 +103,7 @@ class ProcessResolver:
     def _listed(self, name: str) -> tuple[str, ...]:
         return tuple(it[0] for it in self._rows(_HOSTS) if name.lower() in it[1:])
 
+    @reading("test.resolver", key=lambda self, name, _: (self._pid, name))
     def _ask_servers(self, name: str, timeout_s: float) -> Resolution:
         rows = self._rows(_RESOLVER)
         servers = [it[1] for it in rows if it[1:] and it[0] == "nameserver"] or ["127.0.0.1"]
@@ -151,11 +154,10 @@ def _addresses(response: bytes, offset: int) -> Iterator[str]:
 
 
 def _identity(path: str) -> tuple[int, int] | None:
-    with suppress(OSError):
-        return (status := Path(path).stat()).st_dev, status.st_ino
-    return None
+    return (found.st_dev, found.st_ino) if (found := status_or_none(path)) else None
 
 
+@reading("resolver.is_denied")
 def _is_denied(pid: int, user: User | None, path: str) -> bool:
     root = f"/proc/{pid}/root"
     with suppress(OSError):

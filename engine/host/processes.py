@@ -1,90 +1,155 @@
-"""Reads the descendants, the network and the file system of a process from ``/proc``."""
+"""Readings of processes: their descendants, arguments, open files, network and file system.
+
+A process can exit at any time. What cannot be read therefore counts as empty.
+"""
 
 import ipaddress
 import os
 import re
-import stat
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from pathlib import Path, PurePosixPath
+from itertools import islice
+from pathlib import PurePosixPath
+from typing import NamedTuple
 
-from engine.core.procfs.read import read_children
 from engine.core.procfs.tcp import decode_address
+from engine.host import files
+from engine.host.procfs import walk_tree
+from engine.host.readings import reading
 
 MAX_PROCESSES = 512
 """Maximum number of processes examined for one service."""
+MAX_HOST_PROCESSES = 4_096
+"""Maximum number of processes that a scan of the whole host reads."""
 MAX_DESCRIPTORS = 4_096
 """Maximum number of open files examined for one process."""
 MAX_PROC_BYTES = 4 << 20
 """Maximum size read from a file in ``/proc``: about 28,000 lines of a socket table."""
 MAX_LINKS = 16
 _LOCAL_ADDRESS = re.compile(r"-- ([\d.]+)\n\s+/32 host LOCAL")
+_ROOT = re.compile(r"/proc/\d+/root(?=/|$)")
+
+
+class OpenFile(NamedTuple):
+    """One file descriptor of a process."""
+
+    number: int
+    target: str
+    """A path in the process's file system, or a name such as ``socket:[4711]``."""
+    is_written: bool
+
+
+def proc_path(pid: int | str, name: str = "") -> str:
+    """Return the path of a file below ``/proc/PID``, such as ``fd/3``."""
+    return f"/proc/{pid}/{name}" if name else f"/proc/{pid}"
+
+
+def root_of(pid: int | str) -> str:
+    """Return the directory under which this process sees the file system of process ``pid``."""
+    return proc_path(pid, "root")
+
+
+def without_root(path: str) -> str:
+    """Return a path below ``root_of`` as its own process knows it. Any other path is unchanged."""
+    return path[found.end() :] or "/" if (found := _ROOT.match(path)) else path
 
 
 def proc_text(pid: int | str, name: str) -> str:
-    """Return a file below ``/proc/PID``, or an empty string if it cannot be read."""
-    try:
-        with Path(f"/proc/{pid}/{name}").open("rb") as file:
-            return file.read(MAX_PROC_BYTES).decode(errors="replace")
-    except OSError:
-        return ""
+    """Return a file below ``/proc/PID``."""
+    return files.read_text(proc_path(pid, name), MAX_PROC_BYTES)
 
 
-def regular_text(path: str) -> str | None:
-    """Return the start of a regular file, or None. A device or a FIFO is not opened."""
-    blocks = list(_regular_blocks(path, 0, MAX_PROC_BYTES, 1))
-    return blocks[0].decode(errors="replace") if blocks else None
+def proc_link(pid: int | str, name: str) -> str:
+    """Return the target of a link below ``/proc/PID``, such as ``exe``, ``cwd`` or ``ns/mnt``."""
+    return files.link_target(proc_path(pid, name))
 
 
-def _regular_blocks(path: str, flags: int, block_bytes: int, max_blocks: int) -> Iterator[bytes]:
-    """Yield the first blocks of a readable regular file. An empty file has one empty block."""
-    with suppress(OSError, ValueError):
-        # Hold the file while it is examined, so that the service cannot swap it for a device.
-        held = os.open(path, os.O_PATH | flags)
-        try:
-            if stat.S_ISREG((status := os.fstat(held)).st_mode):
-                with Path(f"/proc/self/fd/{held}").open("rb") as file:
-                    # A file such as /proc/kmsg has the size 0, and is thus not consumed.
-                    for at in range(0, max(status.st_size, 1), block_bytes)[:max_blocks]:
-                        yield file.read(min(block_bytes, status.st_size - at))
-        finally:
-            os.close(held)
+@reading("process.all")
+def all_pids(limit: int = MAX_HOST_PROCESSES) -> list[int]:
+    """Return the ids of the visible processes."""
+    with suppress(OSError), os.scandir("/proc") as found:
+        return list(islice((int(it.name) for it in found if it.name.isdigit()), limit))
+    return []
 
 
-def status_numbers(pid: int, field: str) -> list[int]:
+def name_of(pid: int | str) -> str:
+    """Return the name of a process, which the kernel cuts at 15 characters."""
+    return proc_text(pid, "comm").strip()
+
+
+def arguments_of(pid: int | str) -> list[str]:
+    """Return the command line of a process. A kernel thread and a zombie have none."""
+    return line.split("\0") if (line := proc_text(pid, "cmdline").rstrip("\0")) else []
+
+
+def environment_of(pid: int | str) -> dict[str, str]:
+    """Return the variables with which a process was started."""
+    pairs = (it.partition("=") for it in proc_text(pid, "environ").split("\0"))
+    return {name: value for name, has_value, value in pairs if has_value}
+
+
+def status_numbers(pid: int | str, field: str) -> list[int]:
     """Return the numbers of one line of a process's status, such as ``Uid``."""
     line = re.search(rf"^{field}:(.*)$", proc_text(pid, "status"), re.MULTILINE)
-    return [int(it) for it in line[1].split()] if line else []
+    return [int(it) for it in line[1].split() if it.isdecimal()] if line else []
 
 
-def process_tree(pid: int, max_depth: int = 8, skip: Collection[int] = ()) -> Iterator[int]:
+def parent_of(pid: int | str) -> int:
+    """Return the id of a process's parent, or 0."""
+    return next(iter(status_numbers(pid, "PPid")), 0)
+
+
+def process_tree(
+    pid: int, max_depth: int = 8, skip: Collection[int] = (), limit: int = MAX_PROCESSES
+) -> Iterator[int]:
     """Yield a process and its descendants, parents first, without the subtrees in ``skip``."""
-    pending = [(pid, 0)]
-    for current, depth in pending:
-        yield current
-        if depth < max_depth and len(pending) < MAX_PROCESSES:
-            children = [it for it in read_children(current) if it not in skip]
-            pending += [(it, depth + 1) for it in children[: MAX_PROCESSES - len(pending)]]
+    return (it for it, _ in walk_tree(pid, limit, max_depth=max_depth, skip=skip))
 
 
-def socket_inodes(pid: int) -> set[int]:
-    """Return the inodes of a process's sockets. The set is empty if access is denied."""
-    inodes: set[int] = set()
-    with suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:
-        for _, entry in zip(range(MAX_DESCRIPTORS), entries, strict=False):
+@reading("process.descriptors")
+def descriptors_of(pid: int | str, limit: int = MAX_DESCRIPTORS) -> dict[int, str]:
+    """Return the target of each file descriptor of a process.
+
+    Raises:
+        OSError: The process has ended, or access is denied.
+    """
+    found: dict[int, str] = {}
+    with os.scandir(proc_path(pid, "fd")) as entries:
+        for entry in islice(entries, limit):
             with suppress(OSError):
-                if (target := os.readlink(entry.path)).startswith("socket:["):  # noqa: PTH115
-                    inodes.add(int(target[8:-1]))
-    return inodes
+                found[int(entry.name)] = os.readlink(entry.path)
+    return found
+
+
+@reading("process.files")
+def open_files(pid: int | str, limit: int = MAX_DESCRIPTORS) -> list[OpenFile]:
+    """Return the descriptors of a process that have a path.
+
+    The files themselves are not touched, because that blocks on a network filesystem that hangs.
+    """
+    found: list[OpenFile] = []
+    with suppress(OSError):
+        for number, target in descriptors_of(pid, limit).items():
+            if target.startswith("/"):
+                with suppress(OSError):
+                    # The link's own mode shows how the file was opened.
+                    mode = os.lstat(proc_path(pid, f"fd/{number}")).st_mode
+                    found.append(OpenFile(number, target, bool(mode & 0o200)))
+    return found
+
+
+def socket_inodes(pid: int | str) -> set[int]:
+    """Return the inodes of a process's sockets. The set is empty if access is denied."""
+    try:
+        return {int(it[8:-1]) for it in descriptors_of(pid).values() if it.startswith("socket:[")}
+    except OSError:
+        return set()
 
 
 def network_of(pid: int | str) -> int:
     """Return a number that identifies a process's network namespace, or 0 if the process is gone."""
-    try:
-        # Unlike /proc/PID/ns/net, this file is visible to all users.
-        return Path(f"/proc/{pid}/net/dev").stat().st_ino
-    except OSError:
-        return 0
+    # Unlike /proc/PID/ns/net, this file is visible to all users.
+    return found.st_ino if (found := files.status_or_none(proc_path(pid, "net/dev"))) else 0
 
 
 def local_addresses(pid: int | str) -> list[str]:
@@ -106,16 +171,16 @@ def is_on_attached_network(address: str) -> bool:
     )
 
 
+@reading("process.path")
 def path_in_root(pid: int, path: str) -> str:
     """Return the path under which this process sees a file of process ``pid``.
 
     The kernel would resolve an absolute link, such as ``/var/run``, in this process's root, and so
     lead from a container to a file of the host.
     """
-    root = f"/proc/{pid}/root"
+    root = root_of(pid)
     if not path.startswith("/"):
-        with suppress(OSError):
-            path = str(Path(f"/proc/{pid}/cwd").readlink() / path)
+        path = str(PurePosixPath(proc_link(pid, "cwd"), path))
     pending, links = list(PurePosixPath(path).parts), 0
     done: list[str] = []
     while pending:
@@ -126,18 +191,22 @@ def path_in_root(pid: int, path: str) -> str:
             done = done[:-1]
         else:
             try:
-                target = Path(root, *done, part).readlink()
+                target = os.readlink(PurePosixPath(root, *done, part))
             except OSError:
                 done.append(part)
                 continue
             if (links := links + 1) > MAX_LINKS:
                 return root
-            pending[:0] = target.parts
-    return str(Path(root, *done))
+            pending[:0] = PurePosixPath(target).parts
+    return str(PurePosixPath(root, *done))
 
 
 def read_blocks(pid: int, path: str, block_bytes: int, max_blocks: int) -> Iterator[bytes]:
     """Yield the start of a regular file, which process ``pid`` knows as ``path``, if it is readable."""
-    with suppress(ValueError):  # The path has a null byte.
+    with suppress(OSError, ValueError):  # The path may have a null byte.
         seen = path_in_root(pid, path)
-        yield from filter(None, _regular_blocks(seen, os.O_NOFOLLOW, block_bytes, max_blocks))
+        for offset in range(0, block_bytes * max_blocks, block_bytes):
+            if block := files.read_regular(seen, block_bytes, offset=offset, follow=False).data:
+                yield block
+            if len(block) < block_bytes:
+                return

@@ -1,18 +1,15 @@
 """Reads a systemd unit's properties, and the environment and rights that they give it (systemd.exec(5))."""
 
 import errno
-import grp
-import os
 import re
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from itertools import islice
-from pathlib import Path
 
+from engine.host import files, identity
 from engine.host.effects import ProgramTest
+from engine.host.files import regular_text
 from engine.host.local import HOST, ExecutionContext
-from engine.host.processes import regular_text
 from engine.host.users import User, user_with_name
 
 TIMEOUT_S, MAX_FILES = 5.0, 32
@@ -61,8 +58,7 @@ def environment_files(unit: Mapping[str, str]) -> Iterator[tuple[str, bool]]:
     """Yield each file with variables, and whether the unit requires it."""
     rows = re.findall(r"(/.*) \(ignore_errors=(\w+)\)", unit.get("EnvironmentFiles", ""))
     for pattern, ignores in rows[:MAX_FILES]:
-        matches = Path("/").glob(re.sub(r"\*+", "*", pattern.lstrip("/")) or "*")
-        for path in sorted(map(str, islice(matches, MAX_FILES))) or [pattern]:
+        for path in files.glob(pattern, MAX_FILES, hidden=True) or [pattern]:
             yield path, ignores == "no"
 
 
@@ -73,7 +69,7 @@ def unit_user(unit: Mapping[str, str]) -> User | None:
         return None
     names = (unit.get("Group") or str(user.gid), *listed(unit, "SupplementaryGroups"))
     try:
-        gids = [int(it) if it.isdecimal() else grp.getgrnam(it).gr_gid for it in names]
+        gids = [int(it) if it.isdecimal() else identity.group(it).gr_gid for it in names]
     except KeyError:
         return None
     memberships = (it for it in user.groups if it != user.gid and unit.get("User"))
@@ -92,8 +88,8 @@ def execution_context(unit: Mapping[str, str]) -> ExecutionContext:
         raise OSError(errno.ENOENT, "the unit's user or one of its groups has no account")
     setting = unit.get("WorkingDirectory", "")
     if (directory := setting.lstrip("!-")) == "~":
-        directory = os.path.expanduser(f"~{unit.get('User') or 'root'}")  # noqa: PTH111 - Never raises.
-    if not directory or (setting[0] in "!-" and not Path(directory).is_dir()):
+        directory = identity.expand_home(f"~{unit.get('User') or 'root'}")
+    if not directory or (setting[0] in "!-" and not files.is_directory(directory)):
         directory = "/"
     hidden = [it.lstrip("-+") for it in listed(unit, "InaccessiblePaths")]
     hidden += ("/home", "/root", "/run/user") if unit.get("ProtectHome") in ("yes", "tmpfs") else ()

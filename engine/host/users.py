@@ -1,7 +1,6 @@
 """Finds the user of a process, and the user besides root who can change a path."""
 
 import os
-import pwd
 import stat
 import struct
 from collections.abc import Iterable, Iterator
@@ -9,7 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.host import files, identity
 from engine.host.processes import status_numbers
+from engine.host.readings import reading
 
 ACL_ATTRIBUTE = "system.posix_acl_access"
 MAX_LINK_DEPTH = 8
@@ -58,20 +59,21 @@ def user_with_id(uid: int, observed: User | None = None, file_gid: int = -1) -> 
     if observed is not None and observed.uid == uid:
         return observed
     try:
-        entry = pwd.getpwuid(uid)
+        entry = identity.account(uid)
     except KeyError:
         return User(uid, uid if file_gid == uid else NOBODY.gid)
-    return User(uid, entry.pw_gid, tuple(os.getgrouplist(entry.pw_name, entry.pw_gid)))
+    return User(uid, entry.pw_gid, tuple(identity.groups_of(entry.pw_name, entry.pw_gid)))
 
 
 def user_with_name(name: str) -> User | None:
     """Return the user with a name or a number, or None if there is no such account."""
     try:
-        return user_with_id(int(name) if name.isdecimal() else pwd.getpwnam(name).pw_uid)
+        return user_with_id(int(name) if name.isdecimal() else identity.account(name).pw_uid)
     except (KeyError, ValueError):
         return None
 
 
+@reading("file.writer")
 def writer_of(path: str | Path, observed: User | None = None) -> User | None:
     """Return a user besides root who may write one file or directory, or None.
 
@@ -113,8 +115,10 @@ def steps_to(path: Path, depth: int = MAX_LINK_DEPTH) -> Iterator[Path]:
     for step in (path, *path.parents):
         yield step
         with suppress(OSError, ValueError):
-            if depth and step.is_symlink():
-                yield from steps_to(Path(os.path.realpath(step.parent), step.readlink()), depth - 1)
+            if depth and files.is_link(step):
+                yield from steps_to(
+                    Path(files.real_path(step.parent), files.read_link(step)), depth - 1
+                )
 
 
 def _granted(path: str | Path, gid: int) -> tuple[list[int], list[int]]:

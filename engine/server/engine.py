@@ -82,38 +82,38 @@ from engine.incidents.views.repeated_crashes import RepeatedCrashes
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.user_actions import BindingsWithActions
-from engine.server.agent_replacement import AgentReplacementManager
-from engine.server.change_api import ChangeApi
-from engine.server.change_intake import ChangeIntake
-from engine.server.change_views import ChangeViews
-from engine.server.check_socket import has_machine_checks
-from engine.server.commit_lookup import CommitLookup
-from engine.server.demo_telemetry import collect_demo
-from engine.server.evidence_intake import EvidenceIntake
-from engine.server.finding_texts import FindingTexts
-from engine.server.first_operator import FirstOperator
-from engine.server.fleet_queries import FleetQueries
-from engine.server.housekeeping import Housekeeping
-from engine.server.incident_logs import IncidentLogs
-from engine.server.instance_comparer import InstanceComparer
-from engine.server.investigation_queue import InvestigationQueue
-from engine.server.live_diagnostics import LiveDiagnostics
-from engine.server.live_telemetry import LiveTelemetrySources
-from engine.server.llm_costs import LlmCostView
-from engine.server.node_monitor import NodeMonitor
+from engine.server.agent.agent_replacement import AgentReplacementManager
+from engine.server.changes.change_api import ChangeApi
+from engine.server.changes.change_intake import ChangeIntake
+from engine.server.changes.change_views import ChangeViews
+from engine.server.data_dir.housekeeping import Housekeeping
+from engine.server.delivery.check_socket import has_machine_checks
+from engine.server.delivery.evidence_intake import EvidenceIntake
+from engine.server.diagnostics.instance_comparer import InstanceComparer
+from engine.server.diagnostics.live_diagnostics import LiveDiagnostics
 from engine.server.nodes.absences import unexplained
 from engine.server.nodes.bus_access import sync_bus_access
 from engine.server.nodes.engine_reporter import EngineHostReporter
 from engine.server.nodes.enrolment import Enrolment, awaited_key, store_freeze_command
+from engine.server.nodes.fleet_queries import FleetQueries
+from engine.server.nodes.node_monitor import NodeMonitor
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
-from engine.server.notifier_client import POLL_INTERVAL_S, NotifierClient, situation_of
-from engine.server.operator_commands import FreezeSender, OperatorCommandRouter
-from engine.server.proposal_intake import ProposalIntake
-from engine.server.query_answers import EngineQueries
-from engine.server.remote_reads import RemoteReadRunner
-from engine.server.runbook_lookup import RunbookLookup
-from engine.server.screen_data import ScreenData
+from engine.server.operators.first_operator import FirstOperator
+from engine.server.operators.operator_commands import FreezeSender, OperatorCommandRouter
+from engine.server.operators.proposal_intake import ProposalIntake
+from engine.server.operators.remote_reads import RemoteReadRunner
+from engine.server.telemetry.demo_telemetry import collect_demo
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
+from engine.server.views.commit_lookup import CommitLookup
+from engine.server.views.finding_texts import FindingTexts
+from engine.server.views.incident_logs import IncidentLogs
+from engine.server.views.investigation_queue import InvestigationQueue
+from engine.server.views.llm_costs import LlmCostView
+from engine.server.views.notifier_client import POLL_INTERVAL_S, NotifierClient, situation_of
+from engine.server.views.query_answers import EngineQueries
+from engine.server.views.runbook_lookup import RunbookLookup
+from engine.server.views.screen_data import ScreenData
 from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
 from engine.stream.hub import Hub, open_hub

@@ -36,15 +36,15 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.remediation.orchestrators.discovered import (
+from engine.integrations.docker.find import docker_host
+from engine.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
     service_kind,
 )
-from engine.remediation.orchestrators.docker.find import docker_host
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.server.machine_walks import run_walks
-from engine.server.walked_services import described, log_command, walk_inputs
+from engine.platforms.observed_state import ObservedState
+from engine.server.walks.machine_walks import run_walks
+from engine.server.walks.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import SystemMap

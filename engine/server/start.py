@@ -45,15 +45,15 @@ from engine.llm.settings import (
 from engine.notify.secrets import withhold_notifier_secrets
 from engine.notify.settings import NotifyConfig
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
-from engine.server.agent_replacement import MAIN, agent_children
+from engine.server.agent.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
 from engine.server.isolation.accounts import WEB
 from engine.server.isolation.processes import IsolatedProcesses
+from engine.server.isolation.web_process import write_web_config
 from engine.server.nodes.bus_access import BUS
 from engine.server.nodes.enrolment import hosted_anywhere
-from engine.server.notifier_client import notify_settings_of
-from engine.server.notifier_process import write_notifier_config
-from engine.server.web_process import write_web_config
+from engine.server.notifier.notifier_process import write_notifier_config
+from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
 from engine.web.hosting import serve_web_in_engine
@@ -77,7 +77,7 @@ class DistributedSetup(NamedTuple):
     operators: Mapping[AuthorId, bytes] = MappingProxyType({})
     """The public keys of the bootstrap operators. If it is empty, the engine creates an operator key.
 
-    In that case, operators named at a later start can enrol (``engine.server.first_operator``).
+    In that case, operators named at a later start can enrol (``engine.server.operators.first_operator``).
     """
 
 
@@ -157,9 +157,9 @@ def _last_epoch_config(paths: DataPaths) -> Genesis | None:
 
 def _shared_modules(paths: DataPaths) -> Iterator[str]:
     """Yield the modules for the fork server. A module that each agent imports later is not shared."""
-    yield from ("engine.cli.agent", "engine.server.agent_process", "engine.cli.actuator")
+    yield from ("engine.cli.agent", "engine.server.agent.agent_process", "engine.cli.actuator")
     if (settings := settings_of(paths)) is not None:
-        yield "engine.server.live_telemetry"
+        yield "engine.server.telemetry.live_telemetry"
         if settings.doors is not None:
             yield from ("engine.telemetry.adapters.listener", "engine.telemetry.relay")
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Collection
 
-from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.checks.model import MAX_FINDINGS, CheckReport
 from engine.checks.store_roles import primaries_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.integrations.postgres.standby import PRIMARY_LOST
 from engine.stream.findings import ShownFinding
 from engine.summary.findings import reported_finding
 from engine.summary.names import labelled_finding

@@ -13,7 +13,7 @@ from engine.checks.host.disks import FULL
 from engine.core.lifecycle import STARTING_STATES
 from engine.core.stats.bayes import log_bayes_factor
 from engine.core.types import ServiceName
-from engine.remediation.orchestrators.discovered import kind_of
+from engine.platforms.discovered import kind_of
 from engine.symptoms.change_suspects import suspected_release_ms
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.series import CounterInterval

@@ -1,6 +1,6 @@
 """Client and request format for logs that only the actuator has permission to read.
 
-The server is ``engine.server.log_socket``.
+The server is ``engine.server.telemetry.log_socket``.
 """
 
 import asyncio

@@ -16,9 +16,9 @@ from typing import Protocol
 from engine.core.clock import Clock
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
-from engine.remediation.orchestrators.docker.logs import docker_logs
-from engine.remediation.orchestrators.kubernetes.logs import kubectl_logs
-from engine.remediation.orchestrators.systemd.logs import journalctl
+from engine.integrations.docker.logs import docker_logs
+from engine.integrations.kubernetes.logs import kubectl_logs
+from engine.integrations.systemd.logs import journalctl
 from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.logs import LineAssembler
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.procfs.read import read_process_stat, ticks_per_second
 from engine.core.types import SignalKind
+from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import UsageObservation
 

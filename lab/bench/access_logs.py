@@ -16,7 +16,7 @@ from engine.checks.collector import CheckContext
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.core.procfs.read import read_process_stat
+from engine.host.procfs import read_process_stat
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 

@@ -37,7 +37,7 @@ from engine.core.types import (
     ObjectRef,
     ServiceName,
 )
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.user_actions import UserAction, triggers_of
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (

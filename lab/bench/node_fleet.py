@@ -29,9 +29,9 @@ from engine.core.codec import encode
 from engine.core.paths import DataPaths
 from engine.core.process.priority import raise_priority
 from engine.core.process.supervisor import read_states
-from engine.server.agent_replacement import MAIN
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.agent.agent_replacement import MAIN
 from engine.server.nodes.join_token_text import read_token
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.stream.state import ScreenState, SwarmRow
 from lab.bench.peer_fleet import (
     RESULT,

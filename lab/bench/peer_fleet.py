@@ -21,7 +21,7 @@ from engine.cli.connect import FILE
 from engine.cli.instance_config import data_dir_for
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT
-from engine.core.procfs.read import read_all_process_stats, ticks_per_second
+from engine.host.procfs import read_all_process_stats, ticks_per_second
 
 PRODUCT, NETDATA, MONIT = "Incident Commander", "Netdata", "Monit"
 PORTS = range(8101, 8107)

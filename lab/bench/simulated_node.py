@@ -25,8 +25,9 @@ from engine.core.paths import DataPaths
 from engine.core.types import AuthorId
 from engine.remediation.actuator.freeze_sync import PUBLISH_EVERY_S
 from engine.remediation.resources.bindings import Binding
-from engine.server.diagnostic_socket import MachineReader
-from engine.server.evidence_recorder import EvidenceRecorder
+from engine.server.checks.peer_exchange import POLL_INTERVAL_S, REPEAT_AT_POLLS, REPEAT_EVERY_POLLS
+from engine.server.delivery.evidence_recorder import EvidenceRecorder
+from engine.server.diagnostics.diagnostic_socket import MachineReader
 from engine.server.nodes.join_protocol import NodeInventory
 from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.node_info import publish_node_info
@@ -34,7 +35,6 @@ from engine.server.nodes.process import RENEW_EVERY_S
 from engine.server.nodes.query_responder import QueryResponder
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import KINDS
-from engine.server.peer_exchange import POLL_INTERVAL_S, REPEAT_AT_POLLS, REPEAT_EVERY_POLLS
 from engine.stream.link import EngineUnavailable
 from engine.stream.saved_engines import SavedEngine
 from engine.telemetry.records import MetricPoint, TraceSpan

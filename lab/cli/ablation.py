@@ -22,7 +22,7 @@ from lab.evaluation.ablation.trials import BaselineScores, Cases, run_baseline, 
 
 ROOT = Path(__file__).parents[2]
 RULE_SOURCES = (
-    "engine/kubernetes_diagnosis",
+    "engine/integrations/kubernetes/diagnosis",
     "engine/analysis/diagnosis",
     "engine/analysis/detection",
     "engine/core/stats",

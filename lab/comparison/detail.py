@@ -10,7 +10,7 @@ from engine.incidents.postmortem.blocks import (
     Paragraph,
     TableBlock,
 )
-from engine.remediation.orchestrators.discovered import pluralize
+from engine.platforms.discovered import pluralize
 from lab.comparison.prevention import WITH, pairs_of, summarize_fault_free_runs
 from lab.comparison.resilience import ResilienceScore
 from lab.comparison.run_store import StoredRun

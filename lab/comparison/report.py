@@ -11,7 +11,7 @@ from engine.incidents.postmortem.blocks import (
     TableBlock,
 )
 from engine.incidents.postmortem.wording import join_with_and
-from engine.remediation.orchestrators.discovered import pluralize
+from engine.platforms.discovered import pluralize
 from lab.comparison.comparison import ResponderComparison
 from lab.comparison.detail import format_seconds, one_run, prevention, resilience
 from lab.comparison.figures import (

@@ -12,7 +12,7 @@ from chaos.drill.measurement import RunRecord, aborted_run_record
 from chaos.drill.report import run_line
 from engine.core.codec import Malformed
 from engine.incidents.postmortem.wording import format_elapsed
-from engine.remediation.orchestrators.discovered import pluralize
+from engine.platforms.discovered import pluralize
 from lab.comparison.figures import is_valid_run
 from lab.comparison.run_store import ComparisonRunStore, StoredRun
 from lab.comparison.run_timeline import certificates_of, postmortems_of, steps_of

@@ -25,11 +25,11 @@ from engine.notify.json_payload import body_of
 from engine.notify.warnings import WarningGrouper
 from engine.recording.file import IncidentRecording
 from engine.recording.inputs import Input
-from engine.server.change_intake import ChangeIntake
-from engine.server.change_views import ChangeViews
-from engine.server.finding_texts import FindingTexts
-from engine.server.notifier_client import situation_of
-from engine.server.screen_data import ScreenData
+from engine.server.changes.change_intake import ChangeIntake
+from engine.server.changes.change_views import ChangeViews
+from engine.server.views.finding_texts import FindingTexts
+from engine.server.views.notifier_client import situation_of
+from engine.server.views.screen_data import ScreenData
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import ScreenState
 from engine.summary.impact import ImpactTracker

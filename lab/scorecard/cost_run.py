@@ -14,8 +14,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.procfs.read import read_all_process_stats
 from engine.host.processes import network_of, proc_text
+from engine.host.procfs import read_all_process_stats
 from lab.bench import netdata_process
 from lab.bench.peer_fleet import NETDATA, PRODUCT, RESULT, SETTLE_S, ToolCost, measure, process_tree
 from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet

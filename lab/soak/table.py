@@ -6,7 +6,7 @@ from statistics import median
 import msgspec
 
 from engine.incidents.postmortem.wording import format_elapsed, join_with_and
-from engine.remediation.orchestrators.discovered import pluralize
+from engine.platforms.discovered import pluralize
 from lab.soak.scoring import SoakOutcome, SoakVerdict
 
 HEAD = ("", "scenario", "noticed", "blamed", "actions", "outcome")

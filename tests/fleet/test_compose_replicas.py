@@ -12,6 +12,9 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.replica_status import ReplicaHealth
 from engine.core.clock import SystemClock
 from engine.core.types import DrainReplica, OutcomeKind, RestartReplica, ServiceName
+from engine.integrations.docker.binding import Compose
+from engine.integrations.docker.read import containers_of
+from engine.integrations.docker.replicas import DRAINED_REMINDER_MS, findings
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.replicas import (
     DrainReplicaHandler,
@@ -19,9 +22,6 @@ from engine.remediation.actions.replicas import (
     RestartReplicaHandler,
 )
 from engine.remediation.actuator.guarded_executor import GuardedExecutor, Handlers
-from engine.remediation.orchestrators.docker.binding import Compose
-from engine.remediation.orchestrators.docker.read import containers_of
-from engine.remediation.orchestrators.docker.replicas import DRAINED_REMINDER_MS, findings
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,

@@ -16,14 +16,14 @@ from engine.changes.undo_risks import undo_risks
 from engine.checks.collector import CheckContext
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import ChangeKind, Policy
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
-from engine.remediation.orchestrators.docker.observer import ContainerObserver
-from engine.remediation.orchestrators.docker.restorer import ContainerRestorer
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
-from engine.server.change_delivery import ChangeSender
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
+from engine.integrations.docker.observer import ContainerObserver
+from engine.integrations.docker.restorer import ContainerRestorer
+from engine.platforms.action_context import ActionContext
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
+from engine.server.delivery.change_delivery import ChangeSender
 from tests.cluster_harness import MANIFEST
 from tests.fleet.docker_machine import (
     DockerMachine,

@@ -9,7 +9,7 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Docker
 from engine.remediation.resources.sources import read_service_state
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine

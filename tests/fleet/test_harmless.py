@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from engine.remediation.orchestrators.health_checks import is_health_path
+from engine.platforms.health_checks import is_health_path
 from tests.fleet.commands import ROOT
 
 pytestmark = [

@@ -13,15 +13,15 @@ from engine.changes.settings import ChangesConfig
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext
 from engine.core.types import InstanceId, RollBack, RuntimeParameterKind, SetParameter
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.kubernetes import change
-from engine.remediation.orchestrators.kubernetes.changes.observer import NamespaceObserver
-from engine.remediation.orchestrators.kubernetes.changes.restorer import HelmRestorer
-from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
-from engine.remediation.orchestrators.kubernetes.rights import role_for
-from engine.remediation.orchestrators.kubernetes.versions import listed_versions
-from engine.remediation.orchestrators.permission import ACCOUNT
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.integrations.kubernetes import change
+from engine.integrations.kubernetes.changes.observer import NamespaceObserver
+from engine.integrations.kubernetes.changes.restorer import HelmRestorer
+from engine.integrations.kubernetes.read import WorkloadReader
+from engine.integrations.kubernetes.rights import role_for
+from engine.integrations.kubernetes.versions import listed_versions
+from engine.platforms.action_context import ActionContext
+from engine.platforms.permission import ACCOUNT
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.restore.differences import parts_to_restore, unrestored_names
 from engine.telemetry.log_redaction import redact_configuration

@@ -18,9 +18,9 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.remediation.orchestrators.kubernetes import change as kubernetes
-from engine.remediation.orchestrators.kubernetes import read
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.integrations.kubernetes import change as kubernetes
+from engine.integrations.kubernetes import read
+from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.resources.sources import read_service_state
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness

@@ -17,22 +17,22 @@ from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, Operation, ServiceName, WorkloadsChanged
-from engine.remediation.orchestrators.kubernetes import object_store
-from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
-from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
-from engine.remediation.orchestrators.kubernetes.watch import api, collection
-from engine.remediation.orchestrators.kubernetes.watch.mapping import ClusterMapper
-from engine.remediation.orchestrators.kubernetes.watch.namespace import (
+from engine.integrations.kubernetes import object_store
+from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
+from engine.integrations.kubernetes.read import WorkloadReader
+from engine.integrations.kubernetes.watch import api, collection
+from engine.integrations.kubernetes.watch.mapping import ClusterMapper
+from engine.integrations.kubernetes.watch.namespace import (
     NamespaceCache,
     namespace_cache,
 )
-from engine.remediation.orchestrators.kubernetes.watch.pod_logs import pod_log_opener
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.integrations.kubernetes.watch.pod_logs import pod_log_opener
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.server import workload_discovery
-from engine.server.change_delivery import ChangeSender
-from engine.server.executors import open_executor
+from engine.server.actuator.executors import open_executor
+from engine.server.delivery.change_delivery import ChangeSender
+from engine.server.discovery import workload_discovery
 from engine.topology.model import Service, SystemMap
 from tests.fleet.executor_harness import open_harness
 from tests.fleet.kubernetes_double import Cluster, serving

@@ -21,9 +21,9 @@ from engine.checks.collector import CheckContext
 from engine.checks.model import FindingSeverity
 from engine.config.loader import manifest_of, prepare, settings_of
 from engine.core.paths import DataPaths
-from engine.server.executors import open_executor
-from engine.server.exporter_checks import ExporterCollector, exporter_collectors
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.actuator.executors import open_executor
+from engine.server.checks.exporter_checks import ExporterCollector, exporter_collectors
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import DiscoveredMetrics

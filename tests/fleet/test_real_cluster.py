@@ -14,9 +14,9 @@ import structlog
 
 from engine.core.clock import SystemClock
 from engine.core.types import OutcomeKind
-from engine.remediation.orchestrators.kubernetes.logs import follow
-from engine.remediation.orchestrators.kubernetes.rights import role_for
-from engine.remediation.orchestrators.permission import ACCOUNT
+from engine.integrations.kubernetes.logs import follow
+from engine.integrations.kubernetes.rights import role_for
+from engine.platforms.permission import ACCOUNT
 from engine.remediation.resources.bindings import Kubernetes
 from engine.telemetry.log_commands import CommandLog
 from tests.fleet import cluster as clusters

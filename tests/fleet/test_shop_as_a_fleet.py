@@ -31,9 +31,9 @@ from engine.core.types import (
     SetParameter,
     StopQuery,
 )
-from engine.server.change_socket import follow_changes
-from engine.server.check_socket import read_report
-from engine.server.executors import open_executor
+from engine.server.actuator.executors import open_executor
+from engine.server.delivery.change_socket import follow_changes
+from engine.server.delivery.check_socket import read_report
 from engine.telemetry.adapters.local_status import fetch_status
 from engine.telemetry.samples import ChangesObservation, Observation
 from tests.fleet.shop import RunningShop, eventually

@@ -11,7 +11,7 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Systemd
 from engine.remediation.resources.permissions import polkit_rule
 from engine.remediation.resources.sources import read_service_state
@@ -227,7 +227,7 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     sudo.write_text(SUDO.format(unit=WEB, tools=machine.tools))
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    monkeypatch.setattr("engine.remediation.orchestrators.systemd.change.os.geteuid", lambda: 1)
+    monkeypatch.setattr("engine.integrations.systemd.change.os.geteuid", lambda: 1)
     with open_harness(tmp_path, {"web": Systemd(WEB)}) as harness:
         first = await harness.run("web")
         report = await harness.restart("web")

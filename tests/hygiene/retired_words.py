@@ -30,7 +30,7 @@ FROZEN = {
     "engine/assistant/ask/concepts.py": ("thaw thawed", "mend mended"),
     "engine/backtest/settings_text.py": ('name = "hindsight"',),
     "engine/incidents/views/timelines.py": ("council: {} more",),
-    "engine/server/live_telemetry.py": ("door {}",),
+    "engine/server/telemetry/live_telemetry.py": ("door {}",),
     "engine/telemetry/adapters/listener.py": ("door {}",),
     "infra/deploy/stack_status.py": ("create it anew",),
     "infra/stacks/tunnel.py": ("main.py deploy screens",),  # A new description replaces the policy.

@@ -16,7 +16,7 @@ from engine.config.services import DEFAULT_SLO, FLEET_KEYS, toml
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Rules
 from engine.core.types import RuntimeParameterKind
-from engine.remediation.orchestrators.custom_parameters import CONFIGURABLE_PARAMETERS
+from engine.platforms.custom_parameters import CONFIGURABLE_PARAMETERS
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "settings.md"
 COMMAND = "python -m tests.hygiene.settings_reference"

@@ -23,15 +23,18 @@ EXEMPT = {
     "engine/telemetry/log_commands.py": "It follows a log with the service manager's own tool.",
     "engine/telemetry/shop_counters.py": "It scrapes the bundled demo shop.",
 }
-MANAGERS = "engine/remediation/orchestrators/"
-CLIENTS = ("docker/api", "event_stream", "kubernetes/watch/api", "supervisord/client", "tool_query")
+MANAGERS = "engine/integrations/"
+CLIENTS = {
+    *(f"{MANAGERS}{it}.py" for it in ("docker/api", "kubernetes/watch/api", "supervisord/client")),
+    *(f"engine/platforms/{it}.py" for it in ("event_stream", "tool_query")),
+}
 """The service managers' clients, besides those that the contract lists."""
 CHANGING_MODULE = re.compile(
-    r"engine\.remediation\.(actions|restore|actuator\.\w+_executor|resources\.(parameter_handles|reader)"
-    r"|orchestrators\.docker\.releases|orchestrators\.\w+\.(change|api|recreate|leftovers|(changes\.)?restorer))\b"
+    r"engine\.(remediation\.(actions|restore|actuator\.\w+_executor|resources\.(parameter_handles|reader))"
+    r"|integrations\.docker\.releases|integrations\.\w+\.(change|api|recreate|leftovers|(changes\.)?restorer))\b"
 )
 CHANGING_CALL = re.compile(
-    r"engine\.remediation\.[\w.]+\.(change|change_module|run_change_command)"
+    r"engine\.(remediation|platforms|integrations)\.[\w.]+\.(change|change_module|run_change_command)"
 )
 CLIENT_CALL = re.compile(
     r".*\.(call_supervisord|call_pm2|query_\w+|tool_stdout|tools\.run|HOST\.run)"
@@ -84,7 +87,7 @@ def observer_sources():
 
 def test_no_observer_runs_an_active_test_itself():
     found = {name for name, source in observer_sources().items() if active_calls(source)}
-    assert found == EXEMPT.keys() | {f"{MANAGERS}{it}.py" for it in CLIENTS}
+    assert found == EXEMPT.keys() | CLIENTS
 
 
 def test_only_the_modules_of_fixes_can_change_a_service():
@@ -99,16 +102,14 @@ def test_only_the_modules_of_fixes_can_change_a_service():
         f"{MANAGERS}kubernetes/find.py": ["patch"],
         f"{MANAGERS}supervisord/read.py": ["start"],
         # This module also passes an executor's action to its orchestrator.
-        "engine/remediation/resources/sources.py": [
-            "engine.remediation.orchestrators.registry.change_module"
-        ],
+        "engine/remediation/resources/sources.py": ["engine.platforms.registry.change_module"],
     }
 
 
 @pytest.mark.parametrize(
     ("source", "is_found"),
     [
-        ("from engine.remediation.orchestrators.systemd import change", True),
+        ("from engine.integrations.systemd import change", True),
         ("from engine.remediation.resources import sources; sources.change(a, b, c)", True),
         ("from a import tools; argv = ('systemctl', 'restart', unit); tools.run(argv)", True),
         ("from a import call_supervisord; call_supervisord(it, 'stopProcess', name)", True),

@@ -9,6 +9,7 @@ import pytest
 REPOSITORY = Path(__file__).resolve().parents[2]
 PACKAGES = ("engine", "controlroom", "chaos", "infra", "lab")
 PROCFS = REPOSITORY / "engine" / "core" / "procfs"
+READER = REPOSITORY / "engine" / "host" / "procfs.py"
 # The word "tcp" alone also names a protocol, but a reader of the tables needs "tcp6" too.
 FILE_NAME = re.compile(r"(^|/)(stat|tcp6)$|(^|/)net/tcp$|/proc/(\S+/)?(stat|net/tcp6?)\b")
 
@@ -32,7 +33,7 @@ def test_no_other_module_reads_the_files() -> None:
         path.relative_to(REPOSITORY): path.read_text()
         for package in PACKAGES
         for path in (REPOSITORY / package).rglob("*.py")
-        if PROCFS not in path.parents
+        if PROCFS not in path.parents and path != READER
     }
 
     found = [
@@ -42,7 +43,7 @@ def test_no_other_module_reads_the_files() -> None:
         for line in lines_that_name_the_files(source)
     ]
 
-    assert found == [], "use engine.core.procfs.read"
+    assert found == [], "use engine.host.procfs"
 
 
 @pytest.mark.parametrize(

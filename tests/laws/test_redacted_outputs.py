@@ -78,7 +78,7 @@ from engine.notify.message import NotificationMessage
 from engine.notify.sender import DesiredNotification, Sender
 from engine.recording.file import RecordedInput, read_recording
 from engine.recording.redaction import redacted
-from engine.server.check_socket import read_report, serve_check_socket
+from engine.server.delivery.check_socket import read_report, serve_check_socket
 from engine.stream.commands import Operator
 from engine.stream.hub import Hub
 from engine.stream.queries import Diagnostics

@@ -20,9 +20,9 @@ from engine._compat.kept.former_judge.messages import MAX_CHARACTERS, NAME
 from engine._compat.kept.former_judge.objects import Service, Things
 from engine._compat.kept.former_judge.others import Other
 from engine._compat.kept.former_judge.syntax import REMARK
-from engine.kubernetes_diagnosis.state import Pod
-from engine.remediation.orchestrators.kubernetes.releases import release_of, without_template_hash
-from engine.remediation.orchestrators.kubernetes.rollouts import (
+from engine.integrations.kubernetes.diagnosis.state import Pod
+from engine.integrations.kubernetes.releases import release_of, without_template_hash
+from engine.integrations.kubernetes.rollouts import (
     Rollout,
     WorkloadList,
     rollouts_in,

@@ -11,7 +11,7 @@ from engine.config.discovery.processes import (
     _sockets,
 )
 from engine.config.discovery.sockets import Socket, outgoing
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 
 
 class Connections:

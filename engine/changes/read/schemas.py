@@ -19,11 +19,11 @@ from engine.checks.datastores.read.access import (
     locate,
 )
 from engine.checks.datastores.read.base import REST_FACTOR
-from engine.checks.datastores.read.mysql_connection import MysqlConnection
-from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.types import ChangeKind
+from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.integrations.postgres.read.connection import PostgresConnection
 
 MAX_DATABASES = 16
 MAX_ROWS = 50_000

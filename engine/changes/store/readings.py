@@ -15,7 +15,7 @@ from engine.checks.host.read import proc
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.process.halted import tree_of
+from engine.host.halted import tree_of
 
 FILE_NAME = "readings.msgpack"
 MAX_FILE_BYTES = 64 << 20

@@ -2,13 +2,13 @@
 
 from engine.checks.datastores.counters import WRAPAROUND
 from engine.checks.datastores.database import DATABASE_CHECKS
-from engine.checks.datastores.pools import POOL_EXHAUSTED
 from engine.checks.datastores.queues import QUEUE_CHECKS
-from engine.checks.datastores.rabbitmq import ALARM
-from engine.checks.datastores.redis import REDIS_CHECKS
 from engine.checks.datastores.replication import ARCHIVING, SLOT
-from engine.checks.datastores.standby import PRIMARY_LOST
 from engine.checks.model import Check
+from engine.integrations.pgbouncer.pools import POOL_EXHAUSTED
+from engine.integrations.postgres.standby import PRIMARY_LOST
+from engine.integrations.rabbitmq.findings import ALARM
+from engine.integrations.redis.findings import REDIS_CHECKS
 
 CHECKS: tuple[Check, ...] = tuple(
     dict.fromkeys(

@@ -12,14 +12,14 @@ from engine.checks.collector import (
 )
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.read.credentials import load_account
-from engine.checks.datastores.read.mysql import MysqlCollector
-from engine.checks.datastores.read.pgbouncer import PgbouncerCollector, Poolers
-from engine.checks.datastores.read.postgres import PostgresCollector
 from engine.checks.datastores.read.processes import find_server
-from engine.checks.datastores.read.rabbitmq import RabbitmqCollector
-from engine.checks.datastores.read.redis import RedisCollector
-from engine.checks.datastores.read.redis_queues import RedisQueueCollector
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.integrations.mysql.read.collector import MysqlCollector
+from engine.integrations.pgbouncer.read.collector import PgbouncerCollector, Poolers
+from engine.integrations.postgres.read.collector import PostgresCollector
+from engine.integrations.rabbitmq.read.collector import RabbitmqCollector
+from engine.integrations.redis.read.collector import RedisCollector
+from engine.integrations.redis.read.queues import RedisQueueCollector
 
 _COLLECTORS: Mapping[
     StoreType, Sequence[Callable[[str, DatastoreConfig, Path | None], Collector]]

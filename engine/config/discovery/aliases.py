@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["with_unique_aliases"]

@@ -5,7 +5,7 @@ from itertools import product
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,

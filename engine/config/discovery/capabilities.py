@@ -6,7 +6,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.types import Action, InstanceId, RestartService, RollBack, ServiceName
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Binding, describe_action
 from engine.remediation.resources.validation import read_resources
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from engine.checks.host.read import proc
 from engine.host.users import controller_of
-from engine.remediation.orchestrators.accounts import uid_of_process
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.accounts import uid_of_process
+from engine.platforms.discovered import DiscoveredService
 
 LOG_ROOT = Path("/var/log")
 MAX_FILES = 1_024

@@ -7,12 +7,12 @@ import textwrap
 import msgspec
 
 from engine.core.installation import COMMAND
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.namespace_settings import (
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.kubernetes.namespace_settings import (
     IGNORE_LABEL,
     KubernetesConfig,
 )
-from engine.remediation.orchestrators.kubernetes.rights import role, role_for
+from engine.integrations.kubernetes.rights import role, role_for
 
 __all__ = [
     "DOCKERFILE",

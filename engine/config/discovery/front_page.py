@@ -20,8 +20,8 @@ from engine.config.discovery.site_requests import (
     visit,
 )
 from engine.core.installation import COMMAND
-from engine.remediation.orchestrators.discovered import DiscoveredService
-from engine.remediation.orchestrators.health_checks import (
+from engine.platforms.discovered import DiscoveredService
+from engine.platforms.health_checks import (
     PageResponse,
     is_proxied_response,
     is_proxy,

@@ -19,14 +19,14 @@ from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.core.codec import Malformed
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
     kind_of,
     pluralize,
 )
-from engine.remediation.orchestrators.discovery_options import PrometheusAccess
-from engine.remediation.orchestrators.health_checks import COMMON_HEALTH_PATHS, PageResponse
+from engine.platforms.discovery_options import PrometheusAccess
+from engine.platforms.health_checks import COMMON_HEALTH_PATHS, PageResponse
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import LiveReading
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig

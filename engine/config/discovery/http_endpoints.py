@@ -31,7 +31,7 @@ from engine.config.discovery.probe_target import FrontPage, choose_probe_target,
 from engine.config.discovery.site_requests import fetch, is_catch_all
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
@@ -39,7 +39,7 @@ from engine.remediation.orchestrators.discovered import (
     ExposureKind,
     kind_of,
 )
-from engine.remediation.orchestrators.health_checks import (
+from engine.platforms.health_checks import (
     COMMON_HEALTH_PATHS,
     PageResponse,
     is_health_path,

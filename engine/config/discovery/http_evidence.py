@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from engine.telemetry.redirects import port_of
 from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, Location

@@ -20,7 +20,7 @@ from engine.host.processes import (
     process_tree,
     read_blocks,
 )
-from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
+from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.topology.proxy.read import config_of_processes
 
 MAX_TEXT_BYTES, MAX_LINES, MAX_FILES, MAX_PROCESSES = 64 << 10, 200, 4, 8

@@ -9,7 +9,7 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.mapping.collectors import MapCollector
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.settings import SiteConfig
-from engine.remediation.orchestrators.discovered import CallEvidence, DiscoveredCall
+from engine.platforms.discovered import CallEvidence, DiscoveredCall
 from engine.topology.builder import is_external
 from engine.topology.health import SiteHealth
 from engine.topology.model import Connection, Provenance, SystemMap

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.remediation.orchestrators.health_checks import PageResponse
+from engine.platforms.health_checks import PageResponse
 
 __all__ = [
     "STATUS_PATHS",

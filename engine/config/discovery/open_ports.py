@@ -10,7 +10,7 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.config.discovery.processes import shares_our_network
-from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
+from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.telemetry.adapters.health_probe import TCP, accepts_connections
 
 __all__ = ["with_open_ports"]

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 
 from engine.config.discovery.capabilities import binding_of
-from engine.remediation.orchestrators.discovered import DiscoveredService
-from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
+from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
+from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.permissions import required_permissions
 
 __all__ = ["permissions_text"]

@@ -10,14 +10,14 @@ import msgspec
 from engine.config.discovery.calls import service_listening_at
 from engine.config.discovery.monitoring_tools import is_monitoring_tool
 from engine.consensus.cluster.entry_points import entry_services
-from engine.remediation.orchestrators.discovered import (
+from engine.integrations.kubernetes.inventory import is_local_host
+from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
     ExposureKind,
 )
-from engine.remediation.orchestrators.health_checks import PageResponse
-from engine.remediation.orchestrators.kubernetes.inventory import is_local_host
+from engine.platforms.health_checks import PageResponse
 
 __all__ = [
     "FrontPage",

@@ -18,15 +18,15 @@ from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, 
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, read
 from engine.core.io.service_files import read_end
-from engine.core.procfs.read import read_children, read_tcp_lines
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.discovered import (
+from engine.host.procfs import read_children, read_tcp_lines
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.discovered import (
     DiscoveredLog,
     DiscoveredService,
     StartupSettings,
 )
-from engine.remediation.orchestrators.health_checks import is_proxy
-from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
+from engine.platforms.health_checks import is_proxy
+from engine.platforms.telemetry_names import find_telemetry_names
 from engine.telemetry.log_names import name_patterns
 
 __all__ = [

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.remediation.orchestrators.discovery_options import PrometheusAccess
+from engine.platforms.discovery_options import PrometheusAccess
 
 __all__ = ["Metrics"]
 

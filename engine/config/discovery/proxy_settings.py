@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from engine.config.discovery.settings_files import MAX_FILES, MAX_SITES, lines_in
 from engine.core.codec import Malformed
-from engine.topology.proxy.caddy import stored_certificates
+from engine.integrations.caddy.configuration import stored_certificates
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.programs import program_named
 from engine.topology.proxy.read import read_config

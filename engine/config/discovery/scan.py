@@ -21,21 +21,21 @@ from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
 from engine.config.services import internal_name
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
     DiscoveryResult,
     one_line,
 )
-from engine.remediation.orchestrators.discovery_options import (
+from engine.platforms.discovery_options import (
     PROMETHEUS,
     TOOLS,
     DiscoveryOptions,
     PrometheusAccess,
 )
-from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.remediation.orchestrators.registry import ORCHESTRATORS, discovery_module
+from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.platforms.registry import ORCHESTRATORS, discovery_module
 from engine.topology.builder import known_connections
 from engine.topology.health import SiteHealth
 from engine.topology.model import SystemMap

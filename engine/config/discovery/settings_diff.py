@@ -6,13 +6,13 @@ from engine.config.discovery.capabilities import binding_of
 from engine.config.host_discovery import HOST_TOOLS, DiscoveryConfig, resource_key
 from engine.config.services import internal_name, toml
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.remediation.orchestrators.base_binding import NON_IDENTITY_FIELDS, fields_of
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.base_binding import NON_IDENTITY_FIELDS, fields_of
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
 )
-from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.platforms.discovery_options import DiscoveryOptions
 from engine.remediation.resources.bindings import Binding, Supervisord
 from engine.telemetry.service_names import ServiceNames
 

@@ -15,18 +15,18 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
-from engine.remediation.orchestrators.discovered import (
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.kubernetes.namespace_settings import (
+    MAX_NAMESPACES,
+    KubernetesConfig,
+)
+from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredLog,
     DiscoveredService,
     kind_of,
     service_kind,
-)
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.namespace_settings import (
-    MAX_NAMESPACES,
-    KubernetesConfig,
 )
 
 __all__ = [

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from engine.config.discovery.processes import CONTAINERS
-from engine.remediation.orchestrators.discovered import DiscoveredLog, DiscoveredService
+from engine.platforms.discovered import DiscoveredLog, DiscoveredService
 from engine.topology.model import SystemMap
 
 MAX_DIRECTORIES = 64

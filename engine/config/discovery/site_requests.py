@@ -22,7 +22,7 @@ from engine.config.discovery.settings_files import (
 from engine.core.net.host_names import is_address
 from engine.host.effects import ConnectionTest
 from engine.host.local import HOST, Endpoint
-from engine.remediation.orchestrators.health_checks import PageResponse, is_same_page
+from engine.platforms.health_checks import PageResponse, is_same_page
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from engine.config.discovery.capabilities import binding_of, supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,

@@ -7,11 +7,11 @@ import msgspec
 from engine.checks.collector import ServiceTarget
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     DiscoveredService,
     service_kind,
 )
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from engine.remediation.resources.validation import read_resources

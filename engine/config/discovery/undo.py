@@ -13,7 +13,7 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.capabilities import binding_of
 from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
-from engine.remediation.orchestrators.discovered import DiscoveredService, one_line, pluralize
+from engine.platforms.discovered import DiscoveredService, one_line, pluralize
 
 _FILE_KINDS = {
     ChangeKind.ENVIRONMENT: "variables file",

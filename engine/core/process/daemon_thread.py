@@ -9,6 +9,7 @@ import asyncio
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import copy_context
 from typing import Any, TypeVar
 
 __all__ = ["run_in_daemon_thread"]
@@ -39,5 +40,5 @@ async def run_in_daemon_thread(work: Callable[..., Answer], *of: Any, **asked: A
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, answer, error)
 
-    threading.Thread(target=run, name="aside", daemon=True).start()
+    threading.Thread(target=copy_context().run, args=(run,), name="aside", daemon=True).start()
     return await done

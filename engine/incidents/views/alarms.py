@@ -32,6 +32,7 @@ from engine.incidents.views.first_step import NOT_FOUND, NOTHING_LEFT, with_firs
 from engine.incidents.views.manual_status import manual_advice
 from engine.incidents.views.operation_text import action_in_words
 from engine.incidents.views.summaries import cause_from_log_line
+from engine.integrations.kubernetes.owners import remedy_for_workload
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.self_monitoring import (
     DEAD_MAN_MS,
@@ -39,7 +40,6 @@ from engine.notify.self_monitoring import (
     DeadManAlarm,
     LowDiskAlarm,
 )
-from engine.remediation.orchestrators.kubernetes.owners import remedy_for_workload
 from engine.remediation.resources.bindings import Binding, Kubernetes
 from engine.summary.builder import (
     classify_template,

@@ -8,8 +8,8 @@ from engine.consensus.state_machine import IncidentStateMachine, voting
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.types import AssessmentVerdict, ServiceName
 from engine.incidents.views.commands import describe_plan_commands
+from engine.integrations.kubernetes.owners import owner_source
 from engine.notify.engine_status import EscalationAlarm
-from engine.remediation.orchestrators.kubernetes.owners import owner_source
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.summary.actions import failed_actions
 from engine.summary.names import label, with_node

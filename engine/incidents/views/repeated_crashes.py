@@ -16,9 +16,9 @@ from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
+from engine.integrations.pm2.binding import Pm2, pm2_line
+from engine.integrations.systemd.logs import recent_journal_line
 from engine.notify.engine_status import ActiveWarning
-from engine.remediation.orchestrators.pm2.binding import Pm2, pm2_line
-from engine.remediation.orchestrators.systemd.logs import recent_journal_line
 from engine.remediation.resources.bindings import (
     Binding,
     Compose,

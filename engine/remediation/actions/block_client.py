@@ -8,14 +8,14 @@ from engine.checks.model import CheckReport, FindingSeverity
 from engine.checks.traffic.client_watch import ClientCount
 from engine.consensus.cluster.finding_refs import object_name
 from engine.consensus.cluster.generic_actions import block_action, block_seconds
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.types import GenericAction
+from engine.host.procfs import read_tcp_sockets
+from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.firewall import Firewall
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.tools import ActionRefusedError
 
 MAX_BLOCKS_PER_HOUR = 10
 """No block lasts longer than an hour, so this also limits the blocks at any one time."""

@@ -23,13 +23,13 @@ from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.core.clock import Clock
 from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
 from engine.host.users import parse_user
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.reloading import Reload
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.restore.files import FileRestore, directory_for_copies
 

@@ -19,11 +19,11 @@ from engine.checks.wording import counted, size
 from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import Clock
 from engine.core.types import FreeDiskSpace
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.tools import ActionRefusedError
 
 MAX_CLEANUPS, CLEANUP_PERIOD_MS = 3, 86_400_000
 """How often one category is deleted from one filesystem within this period."""

@@ -9,18 +9,18 @@ import asyncio
 import re
 from collections.abc import Callable, Sequence
 
-from engine.checks.traffic.read.haproxy_runtime import (
+from engine.checks.traffic_readings import ProxyServer
+from engine.consensus.cluster.generic_actions import parameter_of
+from engine.core.types import GenericAction
+from engine.integrations.haproxy.runtime import (
     ServerUse,
     read_servers,
     read_use,
     send_command,
 )
-from engine.checks.traffic_readings import ProxyServer
-from engine.consensus.cluster.generic_actions import parameter_of
-from engine.core.types import GenericAction
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.tools import ActionRefusedError
 
 WATCH_S = 1.0
 """How long a drained server's requests are counted."""

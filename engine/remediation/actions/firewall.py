@@ -10,7 +10,7 @@ from typing import Protocol
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.traffic.read.network import firewall_tool
 from engine.core.clock import Clock
-from engine.remediation.orchestrators.tools import ActionRefusedError, run, tool_stdout
+from engine.platforms.tools import ActionRefusedError, run, tool_stdout
 
 NAME = "incident-commander"
 """The name of the nftables table, and the comment of each iptables rule."""

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from typing import Generic, TypeVar
 
-from engine.remediation.orchestrators.action_context import ActionContext
+from engine.platforms.action_context import ActionContext
 
 ActionT = TypeVar("ActionT")
 

@@ -11,10 +11,10 @@ from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.host.read import proc
 from engine.host.processes import proc_text, process_tree
 from engine.host.users import process_user
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.systemd.binding import Systemd
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.integrations.systemd.binding import Systemd
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
 from engine.remediation.restore.validation import passes_test

@@ -11,14 +11,14 @@ from engine.consensus.cluster.replica_status import (
 )
 from engine.core.clock import Clock
 from engine.core.types import DrainReplica, RestartReplica
+from engine.integrations.docker import change
+from engine.integrations.docker.binding import Compose
+from engine.integrations.docker.read import containers_of
+from engine.integrations.docker.state import DockerContainer, unix_ms
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.docker import change
-from engine.remediation.orchestrators.docker.binding import Compose
-from engine.remediation.orchestrators.docker.read import containers_of
-from engine.remediation.orchestrators.docker.state import DockerContainer, unix_ms
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
 

@@ -2,8 +2,8 @@
 
 from abc import abstractmethod
 
+from engine.platforms.action_context import ActionContext
 from engine.remediation.actions.handler import ActionHandler, ActionT
-from engine.remediation.orchestrators.action_context import ActionContext
 
 
 class ResumableHandler(ActionHandler[ActionT]):

@@ -26,11 +26,11 @@ from engine.changes.undo_risks import (
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.types import Digest, RevertChange
+from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.restorer import PartChange, Restorer
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.resumable import ResumableHandler
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.restorer import PartChange, Restorer
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore.activation import activate, is_reload_enough

@@ -11,11 +11,11 @@ from engine.core.types import (
     SetParameter,
     StartService,
 )
+from engine.platforms import user_commands
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import CommandBinding, Kubernetes, LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.sources import change
@@ -63,7 +63,7 @@ class StartServiceHandler(ActionHandler[StartService]):
         # Every orchestrator's restart also starts a stopped service.
         restart = RestartService(action.service, InstanceId(0, 0, ""))
         if isinstance(binding, Kubernetes):
-            from engine.remediation.orchestrators.kubernetes.change import scale
+            from engine.integrations.kubernetes.change import scale
 
             one_pod = SetParameter(action.service, RuntimeParameterKind.REPLICAS, "0", "1")
             return await scale(binding, one_pod, context)

@@ -15,9 +15,9 @@ import structlog
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
-from engine.core.process.halted import is_stopped, tree_of
 from engine.core.process.scheduler import next_tick
 from engine.core.types import ServiceName
+from engine.host.halted import is_stopped, tree_of
 from engine.remediation.actuator.kernel_sockets import (
     TcpSocketInfo,
     UnixSocketInfo,

@@ -12,13 +12,13 @@ from msgspec.structs import replace
 from engine.consensus.cluster.plan_nodes import executing_service
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import MAX_TEXT, GenericAction, GuardedAction, OutcomeKind, RunCommand
+from engine.integrations.process.binding import MONITORED_ONLY
+from engine.platforms import user_commands
+from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.resumable import ResumableHandler
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.process.binding import MONITORED_ONLY
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.executor_store import (
     ExecutorStore,
     StartedActionRecord,

@@ -16,11 +16,11 @@ from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import Action, OutcomeKind, RedeployRelease, RestartService
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.status_parsing import is_release
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms import user_commands
+from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.status_parsing import is_release
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import (
     CommandBinding,
     LocalBinding,

@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, assert_never
 
 from engine.core.aws import bindings as aws
 from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding, fields_of
-from engine.remediation.orchestrators.command.binding import (
+from engine.integrations.command.binding import (
     RELEASE_PLACEHOLDER,
     CommandBinding,
     CommandTimeouts,
 )
-from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
-from engine.remediation.orchestrators.status_parsing import is_release
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
+from engine.platforms.base_binding import OrchestratorBinding, fields_of
+from engine.platforms.registry import ORCHESTRATORS, binding_types
+from engine.platforms.status_parsing import is_release
 
 __all__ = [
     "RELEASE_PLACEHOLDER",

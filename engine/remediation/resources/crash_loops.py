@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 
 STEADY_MS = 10_000
 """A process that lives this long counts as stable. Docker resets its backoff after the same time."""

@@ -16,7 +16,7 @@ from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.io.sqlite_files import disk_error_message, is_disk_error
 from engine.core.types import InstanceId, SetParameter
-from engine.remediation.orchestrators.custom_parameters import ObservedValue
+from engine.platforms.custom_parameters import ObservedValue
 from engine.remediation.resources.instances import KnownInstance
 
 MAX_ACTION_RECORDS = 10_000

@@ -5,7 +5,7 @@ import hashlib
 import msgspec
 
 from engine.core.types import InstanceId
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
 
 NUMBER_BYTES = 6

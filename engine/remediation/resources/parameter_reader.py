@@ -11,15 +11,15 @@ import structlog
 
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import Clock
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.custom_parameters import (
+from engine.platforms import user_commands
+from engine.platforms.custom_parameters import (
     CustomParameter,
     ObservedValue,
     parameter_state,
     parse_parameter_output,
     record_value,
 )
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 

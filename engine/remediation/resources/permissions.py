@@ -2,12 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.kubernetes.namespace_settings import KubernetesConfig
-from engine.remediation.orchestrators.kubernetes.rights import rights, role
-from engine.remediation.orchestrators.permission import ACCOUNT, RequiredPermission
-from engine.remediation.orchestrators.registry import ORCHESTRATORS, permissions_module
-from engine.remediation.orchestrators.systemd.rights import polkit_rule, sudoers_line
+from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
+from engine.integrations.kubernetes.rights import rights, role
+from engine.integrations.systemd.rights import polkit_rule, sudoers_line
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.permission import ACCOUNT, RequiredPermission
+from engine.platforms.registry import ORCHESTRATORS, permissions_module
 from engine.remediation.resources.bindings import Binding, Kubernetes
 
 __all__ = [

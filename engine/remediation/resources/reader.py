@@ -17,9 +17,9 @@ from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPha
 from engine.core.lifecycle import track_lifecycle as follow_life
 from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.scheduler import current_scheduler
-from engine.remediation.orchestrators.action_context import PastInstance
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.orchestrators.supervisord import leftovers
+from engine.integrations.supervisord import leftovers
+from engine.platforms.action_context import PastInstance
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,

@@ -7,12 +7,12 @@ would cost more than everything else.
 from collections.abc import Hashable, Mapping
 
 from engine.core.types import Action
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.event_stream import EventStream
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.remediation.orchestrators.registry import BatchStateReader, change_module, state_module
+from engine.platforms import user_commands
+from engine.platforms.action_context import ActionContext
+from engine.platforms.event_stream import EventStream
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.platforms.registry import BatchStateReader, change_module, state_module
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 
 __all__ = ["BatchStateReader", "PollingGroup", "change", "polling_groups", "read_service_state"]

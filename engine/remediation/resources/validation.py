@@ -8,7 +8,7 @@ from typing import TypeVar, get_args
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.remediation.orchestrators.custom_parameters import (
+from engine.platforms.custom_parameters import (
     CONFIGURABLE_PARAMETERS,
     MAX_CUSTOM_PARAMETERS,
     CustomParameter,

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from engine.changes.observer import Part
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.types import ChangeKind, InstanceId, RestartService
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.supervisord import change as supervisord
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.systemd import change as systemd
-from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.integrations.supervisord import change as supervisord
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd import change as systemd
+from engine.integrations.systemd.binding import Systemd
+from engine.platforms import user_commands
+from engine.platforms.action_context import ActionContext
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 from engine.remediation.resources.sources import change
 

@@ -22,8 +22,8 @@ from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.tracked_secrets import has_secret
 from engine.checks.host.read import proc
 from engine.host.users import NOBODY, User, controller_of, parse_user
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore import heads
 from engine.remediation.restore.entries import read_entry, read_start
 from engine.remediation.restore.files import require_permitted

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from engine.changes.observer import Part
 from engine.core.types import ChangeKind
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 
 _ByKey = Mapping[tuple[str, ChangeKind, str], Part]
 

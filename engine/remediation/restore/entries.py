@@ -18,7 +18,7 @@ from engine.changes.store.program_copies import MAX_PROGRAM_BYTES, copy_program,
 from engine.core.io.files import CREATE_EXCLUSIVE, PRIVATE
 from engine.host.as_user import call_as, holds_for, may_replace
 from engine.host.users import controller_of
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import MISSING, Entry, EntryKind, PathStep
 
 

@@ -17,8 +17,8 @@ from engine.changes.read.files import user_name
 from engine.changes.supervisor_files import replace_section
 from engine.host.as_user import is_other, may_change
 from engine.host.users import controller_of, parse_user, parse_users
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error, read_start
 from engine.remediation.restore.journal import apply_steps, reverse_steps
 from engine.remediation.restore.plan import UndoPlan

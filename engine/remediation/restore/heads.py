@@ -9,7 +9,7 @@ from engine.changes.access.git import Git
 from engine.changes.host.references import is_within
 from engine.checks.host.read import proc
 from engine.host.as_user import call_as
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import HeadStep
 
 REPLACED_REF = "refs/incident-commander/replaced"

@@ -16,7 +16,7 @@ from engine.changes.machine.permissions import (
 from engine.changes.read.machine.permissions import access_of
 from engine.core.types import RevertChange
 from engine.host.users import controller_of
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import pinned
 
 

@@ -15,7 +15,7 @@ from engine.changes.store.program_copies import copy_program
 from engine.core.io.files import PRIVATE, fsync_directory
 from engine.host.as_user import holds_for, may_replace
 from engine.host.users import User
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error, pinned, read_entry, read_start
 from engine.remediation.restore.steps import MISSING, Entry, EntryKind, HeadStep, PathStep, Step
 

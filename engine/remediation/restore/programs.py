@@ -5,8 +5,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.changes.observer import Part
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error
 from engine.remediation.restore.files import PathRestore, permitted_step, with_saved_access
 from engine.remediation.restore.plan import UndoPlan

@@ -14,9 +14,9 @@ from engine.host.local import HOST
 from engine.host.sandbox import ROOT, ExecutionContext, SandboxUnavailableError
 from engine.host.units import execution_context, read_unit
 from engine.host.users import NOBODY, User, parse_user, user_with_name
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.systemd.binding import Systemd
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.integrations.systemd.binding import Systemd
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 
 log = structlog.get_logger()
 

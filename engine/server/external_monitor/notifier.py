@@ -22,7 +22,7 @@ from engine.notify.journal import DeliveryJournal
 from engine.notify.message import NotificationMessage
 from engine.notify.secrets import Secrets, variable_of
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
-from engine.server.notifier_process import Notifier
+from engine.server.notifier.notifier_process import Notifier
 
 __all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier", "run_standby_notifier"]
 

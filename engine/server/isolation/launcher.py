@@ -38,7 +38,7 @@ def command_of(paths: DataPaths, size: int, name: str) -> list[str]:
         ValueError: A swarm of ``size`` agents has no such process.
     """
     if name in (WEB, NODE_BUS):
-        return ["-m", "engine.server.web_process", str(paths.root)] if name == WEB else []
+        return ["-m", "engine.server.isolation.web_process", str(paths.root)] if name == WEB else []
     if (found := agent_processes(size).get(name)) is None:
         raise ValueError(f"{name!r} is not a process of this instance")
     argv = [str(CODE_ROOT / "main.py"), "agent", "--run-dir", str(paths.root), "--id", found[0]]

@@ -18,11 +18,11 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.paths import DataPaths
-from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.server_binaries import nats_server
 from engine.core.process.supervisor import Child, Supervisor
 from engine.core.signing import KeyFileError
 from engine.core.types import AgentId
+from engine.host.cpu_time import cpu_seconds
 from engine.server.isolation.accounts import NODE_BUS
 from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.nodes.bus_servers import FIRST_PORT, free_bus_address

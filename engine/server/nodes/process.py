@@ -35,14 +35,12 @@ from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.journal import ActionJournal
 from engine.remediation.actuator.socket_reply import parse_reply
 from engine.remediation.resources.bindings import Kubernetes, on_this_machine
-from engine.server.actuator_process import DeferredReporter, config_of, execute_requests
-from engine.server.change_delivery import ChangeSender
-from engine.server.diagnostic_socket import MachineReader
-from engine.server.evidence_recorder import EvidenceRecorder
-from engine.server.executors import open_executor
-from engine.server.live_telemetry import LiveTelemetrySources
-from engine.server.log_sources import logged_services
-from engine.server.machine_monitor import MachineMonitor
+from engine.server.actuator.actuator_process import DeferredReporter, config_of, execute_requests
+from engine.server.actuator.executors import open_executor
+from engine.server.checks.machine_monitor import MachineMonitor
+from engine.server.delivery.change_delivery import ChangeSender
+from engine.server.delivery.evidence_recorder import EvidenceRecorder
+from engine.server.diagnostics.diagnostic_socket import MachineReader
 from engine.server.nodes.hosting import HostedProcesses
 from engine.server.nodes.join_protocol import HostedAgent, NodeInventory
 from engine.server.nodes.membership import NodeCredentials
@@ -51,6 +49,8 @@ from engine.server.nodes.partitioned import PartitionedResponder, SerializedExec
 from engine.server.nodes.permits import AgentContacts
 from engine.server.nodes.query_responder import QueryResponder
 from engine.server.nodes.reporter import NodeTelemetryReporter
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry.log_sources import logged_services
 from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
 from engine.telemetry.samples import Observation, StatusObservation

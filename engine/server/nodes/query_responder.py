@@ -13,7 +13,7 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
 from engine.incidents.views.log_tail import LogTails
-from engine.server.diagnostic_socket import MachineReader
+from engine.server.diagnostics.diagnostic_socket import MachineReader
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.query_protocol import (

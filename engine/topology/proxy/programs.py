@@ -5,7 +5,12 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from engine.topology.proxy import apache, caddy, envoy, haproxy, nginx, traefik
+from engine.integrations.apache import configuration as apache
+from engine.integrations.caddy import configuration as caddy
+from engine.integrations.envoy import configuration as envoy
+from engine.integrations.haproxy import configuration as haproxy
+from engine.integrations.nginx import configuration as nginx
+from engine.integrations.traefik import configuration as traefik
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.model import ProxyConfig
 

@@ -13,7 +13,8 @@ from pathlib import Path
 
 from engine.changes.read.files import user_name
 from engine.host.as_user import SYSTEM_PATH, holds_for
-from engine.host.processes import path_in_root, regular_text
+from engine.host.files import regular_text
+from engine.host.processes import path_in_root
 from engine.host.units import MANAGED_DIRECTORIES, commands, listed, read_unit, unit_user
 from engine.host.users import ACL_ATTRIBUTE, User, controller_of
 from engine.walk.read.paths import group_name

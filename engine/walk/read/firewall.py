@@ -15,9 +15,9 @@ from engine.changes.read.machine.firewall import (
     would_load_nftables,
 )
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import local_addresses, network_of
+from engine.host.procfs import read_tcp_sockets
 from engine.walk.firewall import (
     Address,
     BlockingRule,

@@ -8,9 +8,9 @@ from pathlib import Path
 
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.checks.host.read import proc
-from engine.core.procfs.read import read_process_stat, read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import MAX_DESCRIPTORS, socket_inodes
+from engine.host.procfs import read_process_stat, read_tcp_sockets
 from engine.telemetry.log_redaction import redact_example
 from engine.walk.model import Process
 

@@ -24,9 +24,9 @@ from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
-from engine.core.procfs.read import read_process_stat
 from engine.host.local import HOST, Endpoint, ProcessResolver, Resolution
 from engine.host.processes import local_addresses, network_of, proc_text, process_tree
+from engine.host.procfs import read_process_stat
 from engine.host.units import commands, read_unit, unit_user
 from engine.host.users import User, process_user, user_with_name
 from engine.telemetry.log_redaction import redact_example

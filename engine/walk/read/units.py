@@ -14,8 +14,8 @@ from engine.changes.host.servers import check_arguments, server_of
 from engine.host.access import has_access
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.effects import SandboxTest
+from engine.host.files import regular_text
 from engine.host.local import HOST
-from engine.host.processes import regular_text
 from engine.host.units import (
     commands,
     environment_files,

@@ -29,7 +29,7 @@ from engine.consensus.state_machine import IncidentLifecycleState, IncidentState
 from engine.consensus.state_machine.cause_status import IncidentCause, incident_cause
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import FaultKind, InstanceId, Operation, PlanProposed, Repair, ServiceName
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.telemetry.check_results import CheckResults
 from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import (

@@ -17,7 +17,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import decode
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, StateDigestReported, Vitals
-from engine.server.agent_process import Agent
+from engine.server.agent.agent_process import Agent
 from engine.telemetry.samples import ChecksObservation
 from tests.cluster_harness import AGENTS, COMMUNICATION, MANIFEST, ClusterHarness, signer_of
 from tests.unit.consensus.ledger.chronicle import Chronicle

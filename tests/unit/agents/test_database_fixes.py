@@ -9,7 +9,6 @@ from engine.agents.vote.assessment import rests_on_relayed
 from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.database import DatabaseHistory, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.redis import RedisHistory, RedisInfo, RedisReading
 from engine.checks.datastores.sessions import LockKind, Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
@@ -27,6 +26,7 @@ from engine.core.types import (
     StopQuery,
 )
 from engine.incidents.views.plan_warnings import plan_warning
+from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
 from tests.cluster_harness import VERIFIER
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, Site
 

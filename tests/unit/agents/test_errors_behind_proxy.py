@@ -10,7 +10,7 @@ from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import FaultKind, Hypothesis, InstanceId, PlanProposed, ServiceName
 from engine.incidents.views import Projection
 from engine.incidents.views.check_facts import with_failed_check
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.summary.builder import SURE_PERMILLE
 from engine.symptoms.new_errors import new_errors
 from engine.symptoms.suppression import restart_block_reason

@@ -28,8 +28,8 @@ from engine.incidents.views.warnings import active_warnings
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.warnings import WarningGrouper
-from engine.remediation.orchestrators.discovered import DiscoveredService
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.discovered import DiscoveredService
+from engine.platforms.observed_state import ObservedState
 from engine.symptoms.known_problems import KnownProblemsConfig
 from engine.symptoms.mute_targets import finding_target
 from engine.telemetry.samples import AlertObservation, ChecksObservation, LogObservation

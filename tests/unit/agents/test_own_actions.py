@@ -33,10 +33,10 @@ from engine.core.types import (
     StartService,
 )
 from engine.incidents.views.commands import describe_plan_commands
+from engine.platforms.observed_state import ObservedState
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.run_command import RunCommandHandler
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.user_actions import BindingsWithActions, UserAction
 from engine.summary.builder import build_summary
 from engine.summary.formatting import describe_problem

@@ -7,9 +7,9 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
-from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import DockerContainer
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.integrations.docker.replicas import findings
+from engine.integrations.docker.state import DockerContainer
+from engine.platforms.observed_state import ObservedState
 from engine.symptoms.old_logs import logs_a_fault
 from engine.symptoms.orchestrator_findings import current_findings
 from engine.telemetry.samples import LogObservation

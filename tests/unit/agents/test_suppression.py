@@ -34,7 +34,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.service_ranking import rank
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.symptoms.suppression import is_plan_blocked, restart_block_reason
 from engine.telemetry.samples import (
     HealthCheckResult,

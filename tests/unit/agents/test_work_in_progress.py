@@ -24,9 +24,9 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
-from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import DockerContainer, state_from_docker
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.integrations.docker.replicas import findings
+from engine.integrations.docker.state import DockerContainer, state_from_docker
+from engine.platforms.observed_state import ObservedState
 from engine.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,

@@ -17,8 +17,8 @@ from engine.changes.read.host.observer import HostObserver
 from engine.changes.tracker import ChangeTracker
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import validate
 from engine.topology.proxy.files import ConfigFiles

@@ -14,7 +14,7 @@ from engine.checks.host.collectors import host_collectors
 from engine.config.loader import EngineSettings
 from engine.core.paths import DataPaths
 from engine.remediation.resources.bindings import Supervisord
-from engine.server.change_service import machine_observers
+from engine.server.changes.change_service import machine_observers
 
 SETTINGS = msgspec.convert(tomllib.loads(CONFINED), EngineSettings)
 CART = ServiceTarget(name="cart", pids=(os.getpid(),))

@@ -19,8 +19,8 @@ from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
-from engine.remediation.orchestrators.custom_parameters import CustomParameter
-from engine.remediation.orchestrators.user_commands import capture_output
+from engine.platforms.custom_parameters import CustomParameter
+from engine.platforms.user_commands import capture_output
 from engine.remediation.resources.parameter_reader import read_parameter
 from tests.until import until
 

@@ -5,7 +5,7 @@ import pytest
 from engine.cli import doctor_settings
 from engine.cli.finding import DoctorStatus
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import Kubernetes, Supervisord
 
 

@@ -14,7 +14,7 @@ from engine.checks.model import CheckedObject
 from engine.cli import change, component, mute
 from engine.cli.trust import format_trust
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.fleet_queries import FleetQueries
+from engine.server.nodes.fleet_queries import FleetQueries
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.queries import Diagnostics, WalkQuery
 from engine.stream.state import Health, MuteRow, MuteTargetRow, ScreenState, ServiceRow

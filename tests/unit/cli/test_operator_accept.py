@@ -25,8 +25,8 @@ from engine.core.types import (
     Signed,
     Submission,
 )
-from engine.server.agent_replacement import AgentReplacementManager
-from engine.server.operator_commands import OperatorCommandRouter
+from engine.server.agent.agent_replacement import AgentReplacementManager
+from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream.hub import open_hub
 from engine.stream.invitation import OperatorInvitation
 from engine.stream.remote import RemoteEngine

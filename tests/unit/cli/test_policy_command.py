@@ -31,7 +31,7 @@ from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import Operation, Submission
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.agent_replacement import AgentReplacementManager
+from engine.server.agent.agent_replacement import AgentReplacementManager
 from tests.cluster_harness import COMMUNICATION, OPERATOR, OTHER_OPERATOR, VERIFIER, ClusterHarness
 
 WANTED = Rules(automation=DRILL_RULES.automation, limits=Limits(attempts=2))

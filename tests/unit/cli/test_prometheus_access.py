@@ -11,7 +11,7 @@ from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import DoctorStatus
 from engine.config.discovery import scan
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from tests.unit.incidents.backtest.prometheus_double import Double, listening
 
 LOGIN = "Basic YW5hOm9wZW4tc2VzYW1l"

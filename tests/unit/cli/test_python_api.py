@@ -22,14 +22,14 @@ from engine.core.net.token import load_or_create_token
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.sections import certificate_file
+from engine.integrations.command.binding import CommandBinding
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.channels.command import CommandChannel
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import NotificationStage
 from engine.notify.message import NotificationMessage
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.command.binding import CommandBinding
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.platforms import user_commands
+from engine.platforms.observed_state import StateUnavailableError
 from engine.stream.hub import Hub
 from engine.stream.state import Health, ScreenState, ServiceRow, TimelineEntry
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand

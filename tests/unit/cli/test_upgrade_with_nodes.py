@@ -12,7 +12,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.release import version_running
 from engine.core.types import AuthorId, EnrolledRole, MemberEnrolled
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.actuator_status import serve_actuator_status, wait_for_actuator
+from engine.server.actuator.actuator_status import serve_actuator_status, wait_for_actuator
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.stream.state import ScreenState
 from main import make_parser

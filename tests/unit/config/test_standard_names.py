@@ -14,7 +14,7 @@ from engine.config.services import read_fleet
 from engine.core.codec import Malformed
 from engine.llm.settings import read_llm_config
 from engine.notify.settings import read_notify_config
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Compose
 
 SETTINGS = """\

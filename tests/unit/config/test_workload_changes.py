@@ -30,9 +30,9 @@ from engine.consensus.cluster.watched_workloads import (
 )
 from engine.core.codec import Malformed, encode
 from engine.core.types import Policy
-from engine.remediation.orchestrators.discovery_options import KubeContext
-from engine.remediation.orchestrators.kubernetes.candidates import candidates_in
-from engine.remediation.orchestrators.kubernetes.inventory import services
+from engine.integrations.kubernetes.candidates import candidates_in
+from engine.integrations.kubernetes.inventory import services
+from engine.platforms.discovery_options import KubeContext
 from engine.remediation.resources.bindings import Kubernetes
 
 LISTED = """

@@ -130,7 +130,7 @@ def test_every_part_of_the_diagnosis_code_can_be_removed() -> None:
 
     for module in (
         "engine/analysis/diagnosis/diffs.py",
-        "engine/kubernetes_diagnosis/messages.py",
+        "engine/integrations/kubernetes/diagnosis/messages.py",
     ):
         source = (ablation.ROOT / module).read_text()
         found = parts_in(module.removesuffix(".py").replace("/", "."), source)

@@ -19,7 +19,7 @@ from engine.notify.engine_status import (
 )
 from engine.notify.journal import DeliveryJournal
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
-from engine.server.notifier_process import Notifier
+from engine.server.notifier.notifier_process import Notifier
 from tests.receivers.office import Office, open_office
 
 BEGAN_MS = 1_790_000_000_000

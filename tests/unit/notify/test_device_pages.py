@@ -20,8 +20,8 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, DeviceEnrolled, IncidentKey, KeyRevoked, Signed, Submission
 from engine.notify.settings import NotifyConfig
-from engine.server.command_outcomes import OperatorCommandOutcome
-from engine.server.device_links import DeviceLinks
+from engine.server.operators.command_outcomes import OperatorCommandOutcome
+from engine.server.operators.device_links import DeviceLinks
 from engine.stream import devices
 from engine.stream.commands import ACKNOWLEDGEMENT_TTL_MS, DisplayedPlan, Operator
 from engine.stream.hub import open_hub

@@ -38,8 +38,8 @@ from engine.notify import journal
 from engine.notify.engine_status import NotificationStage, OpenProblem
 from engine.notify.journal import DeliveryJournal
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
-from engine.server.notifier_process import Notifier
-from engine.server.paging import (
+from engine.server.notifier.notifier_process import Notifier
+from engine.server.notifier.paging import (
     DeadManAlarm,
     EscalationAlarm,
     HandOver,

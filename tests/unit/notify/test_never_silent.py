@@ -13,7 +13,7 @@ from engine.notify.channels.response_listener import ChatResponseListener
 from engine.notify.engine_status import NotificationStage
 from engine.notify.escalation import MAX_FAST_ROUNDS
 from engine.notify.responses import NotificationResponse
-from engine.server import notifier_process as process
+from engine.server.notifier import notifier_process as process
 from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, situation, trouble
 from tests.until import until
 

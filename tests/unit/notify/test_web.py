@@ -26,7 +26,7 @@ from engine.notify.engine_status import (
 from engine.notify.message import NotificationMessage, format_time_of_day
 from engine.notify.responses import NotificationResponse
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
-from engine.server.notifier_process import write_notifier_config
+from engine.server.notifier.notifier_process import write_notifier_config
 from engine.summary.formatting import describe_page
 from engine.summary.model import PagingEvent, ResponderNote
 from engine.web import server

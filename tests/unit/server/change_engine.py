@@ -14,9 +14,9 @@ from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import Digest, Submission
-from engine.server.agent_replacement import AgentReplacementManager
-from engine.server.change_intake import ChangeIntake
-from engine.server.change_views import ChangeViews
+from engine.server.agent.agent_replacement import AgentReplacementManager
+from engine.server.changes.change_intake import ChangeIntake
+from engine.server.changes.change_views import ChangeViews
 from engine.telemetry.change_reports import ChangeReports
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, VERIFIER, ClusterHarness
 from tests.example_changes import store

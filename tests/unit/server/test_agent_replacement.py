@@ -41,8 +41,8 @@ from engine.core.types import (
     Submission,
 )
 from engine.server import start
-from engine.server.agent_replacement import AgentReplacementManager, agent_children
-from engine.server.agent_successor import new_key
+from engine.server.agent.agent_replacement import AgentReplacementManager, agent_children
+from engine.server.agent.agent_successor import new_key
 from engine.server.nodes.enrolment import set_hosted_agents
 from tests.cluster_harness import (
     AGENTS,

@@ -12,7 +12,7 @@ from engine.changes.store.change_log import ChangeCoverage
 from engine.core.net.access import AccessScope, Grant, ListenConfig
 from engine.core.net.token import load_or_create_token
 from engine.core.types import ChangeKind, ChangeVerdict, Digest
-from engine.server.change_api import MAX_RECORDS_PER_MINUTE, ChangeApi
+from engine.server.changes.change_api import MAX_RECORDS_PER_MINUTE, ChangeApi
 from engine.stream.issued_tokens import IssuedTokens
 from engine.telemetry.adapters.api_request import MAX_API_BODY_BYTES
 from engine.telemetry.adapters.intake import Intake

@@ -43,9 +43,9 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.incidents.views.coverage import unseen_change_rows
-from engine.server.change_delivery import ChangeSender
-from engine.server.change_intake import ChangeIntake
-from engine.server.change_socket import follow_changes, serve_change_socket
+from engine.server.changes.change_intake import ChangeIntake
+from engine.server.delivery.change_delivery import ChangeSender
+from engine.server.delivery.change_socket import follow_changes, serve_change_socket
 from engine.server.nodes.reports import NodeTelemetryReport, encode_observations, unpack_report
 from engine.telemetry.log_redaction import redact_configuration
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
@@ -123,7 +123,7 @@ async def until(condition: Callable[[], object]) -> None:
 @pytest.fixture
 async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Installation]:
     monkeypatch.setattr(runner, "TICK_S", 0.02)
-    monkeypatch.setattr("engine.server.change_delivery.RESEND_INTERVAL_S", 0.05)
+    monkeypatch.setattr("engine.server.delivery.change_delivery.RESEND_INTERVAL_S", 0.05)
     made, sender = Installation(tmp_path), ChangeSender()
     sender.recorder = made.recorder
     async with serve_change_socket(tmp_path / "changes.sock", made.recorder):

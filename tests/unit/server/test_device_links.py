@@ -17,7 +17,7 @@ from engine.consensus.cluster.operator_requests import (
 from engine.core.codec import encode
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AuthorId, OperatorRole
-from engine.server.device_links import MAX_LINKS_PER_OPERATOR, DeviceLinks
+from engine.server.operators.device_links import MAX_LINKS_PER_OPERATOR, DeviceLinks
 from engine.stream.devices import (
     LINK_TTL_MS,
     DeviceMessage,

@@ -13,7 +13,7 @@ from engine.checks.traffic.settings import TrafficConfig
 from engine.config.loader import EngineSettings
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, write_remote_bus
 from engine.core.paths import DataPaths
-from engine.server.fleet_hosts import FleetHosts
+from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
 

@@ -28,21 +28,21 @@ from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, HostWorkload, Policy, WorkloadsChanged
 from engine.incidents.views.fleet_notices import FleetNotices
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
 )
-from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.tool_query import ToolOutput
+from engine.platforms.discovery_options import DiscoveryOptions
+from engine.platforms.observed_state import ObservedState
+from engine.platforms.tool_query import ToolOutput
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.server import host_definitions, host_scanner
-from engine.server.host_fingerprint import Fingerprint, FingerprintReader
-from engine.server.host_watch import HostWatch
-from engine.server.log_sources import LogSources
-from engine.server.machine_monitor import MachineMonitor
+from engine.server.checks.machine_monitor import MachineMonitor
+from engine.server.discovery import host_definitions, host_scanner
+from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
+from engine.server.discovery.host_watch import HostWatch
+from engine.server.telemetry.log_sources import LogSources
 from engine.topology.model import Connection, Provenance
 from engine.topology.proxy.model import Address
 from engine.topology.references import References
@@ -554,7 +554,7 @@ async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
         return (await host.query_tool(*argv)).text
 
     await host.after()
-    monkeypatch.setattr("engine.remediation.orchestrators.tools.tool_stdout", as_owner)
+    monkeypatch.setattr("engine.platforms.tools.tool_stdout", as_owner)
     monkeypatch.setattr(host_definitions, "query_tool", None)
     host.start("notes", type="systemd", unit="notes.service", user=True, owner="deploy")
     assert "notes" in await host.after()

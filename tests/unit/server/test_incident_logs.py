@@ -29,7 +29,7 @@ from engine.incidents.postmortem.template import render_postmortem
 from engine.incidents.views import Projection
 from engine.incidents.views.situation import troubles
 from engine.notify.engine_status import LOG_LINE, OLD_LOG_LINE, TRACE, EngineStatusReport
-from engine.server.incident_logs import IncidentLogs
+from engine.server.views.incident_logs import IncidentLogs
 from engine.stream.state import ScreenState
 from engine.telemetry import log_example_store
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader

@@ -10,7 +10,7 @@ from engine.core.paths import DataPaths
 from engine.llm.budget import LlmCall, LlmCostStore, cost_store_path
 from engine.llm.prices import NANO
 from engine.llm.settings import LlmBudget, LlmConfig, write_worker_config
-from engine.server.llm_costs import LlmCostView
+from engine.server.views.llm_costs import LlmCostView
 from engine.stream.state import LlmCosts
 from tests import incident_states
 

@@ -12,7 +12,7 @@ from engine.notify.engine_status import (
     EscalationAlarm,
     NotifierReply,
 )
-from engine.server.notifier_client import NotifierClient
+from engine.server.views.notifier_client import NotifierClient
 
 HANGS = EscalationAlarm(
     "vm/prices#3 asks 1", "asks", "approval required", "vm/prices#3", service="prices"

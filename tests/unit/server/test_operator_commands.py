@@ -13,7 +13,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import decode, encode
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, InvitationAccepted, OperatorInvited, OperatorRole, Signed
-from engine.server.operator_commands import OperatorCommandRouter
+from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.wire import ABOUT_REQUEST, CommandReply, SignedCommand

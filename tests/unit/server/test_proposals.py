@@ -40,10 +40,10 @@ from engine.incidents.proposals.client import (
 from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.situation import troubles
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.command_outcomes import CommandOutcomeTracker
-from engine.server.operator_commands import OperatorCommandRouter
-from engine.server.proposal_intake import ProposalIntake
-from engine.server.request_limits import RequestLimiter
+from engine.server.operators.command_outcomes import CommandOutcomeTracker
+from engine.server.operators.operator_commands import OperatorCommandRouter
+from engine.server.operators.proposal_intake import ProposalIntake
+from engine.server.operators.request_limits import RequestLimiter
 from engine.stream.commands import Operator
 from engine.summary.builder import build_summary
 from engine.summary.impact import ImpactTracker

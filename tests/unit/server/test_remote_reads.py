@@ -16,8 +16,8 @@ from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import CommandId
-from engine.server import remote_reads
-from engine.server.remote_reads import RemoteReadRunner
+from engine.server.operators import remote_reads
+from engine.server.operators.remote_reads import RemoteReadRunner
 from tests.cluster_harness import OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
 
 PROGRAM = """

@@ -8,7 +8,7 @@ import pytest
 from engine.core.paths import DataPaths
 from engine.incidents.views.incident import incident_row
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.server.runbook_lookup import RunbookLookup
+from engine.server.views.runbook_lookup import RunbookLookup
 from engine.stream.state import ScreenState
 from tests.cluster_harness import DIAGNOSIS, ClusterHarness
 from tests.console_text import incident_text

@@ -14,9 +14,9 @@ from engine.config.loader import EngineSettings
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.remediation.resources.bindings import Binding, Compose, Systemd
-from engine.server import shared_log
-from engine.server.log_socket import serve_log_socket
-from engine.server.log_sources import LogSources
+from engine.server.telemetry import shared_log
+from engine.server.telemetry.log_socket import serve_log_socket
+from engine.server.telemetry.log_sources import LogSources
 from tests.until import until
 
 GOOD = '10.0.0.1 - - [26/Dec/2026:15:06:40 +0000] "GET / HTTP/1.1" 200 2'

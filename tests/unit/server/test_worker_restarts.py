@@ -24,8 +24,8 @@ from engine.core.clock import SystemClock
 from engine.core.types import FaultKind, OutcomeKind, RemediationPlan, StepExecuted
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actuator.authorization import ActionRequest
-from engine.server.evidence_recorder import EvidenceRecorder, MachineView
-from engine.server.worker_restarts import MAX_RESTARTS_PER_HOUR, WorkerRestartGuard
+from engine.server.actuator.worker_restarts import MAX_RESTARTS_PER_HOUR, WorkerRestartGuard
+from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from tests.cluster_harness import PAYMENTS, restart
 from tests.unit.remediation.actuator.fake_orchestrator import Machine, certify
 

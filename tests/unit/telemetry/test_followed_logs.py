@@ -8,7 +8,7 @@ import pytest
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
-from engine.server.log_sources import LogSources
+from engine.server.telemetry.log_sources import LogSources
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.logs import Tail, TemplateCounter

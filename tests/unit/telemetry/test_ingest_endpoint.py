@@ -11,7 +11,7 @@ import pytest
 from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sender_token import agent_token, sender_token

@@ -9,8 +9,8 @@ import pytest
 from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.server import live_telemetry
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry import live_telemetry
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 
 
 async def test_an_endpoint_opens_once_its_port_is_free_while_everything_else_keeps_running(

@@ -7,7 +7,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, Objective, Service
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.symptoms.forecasts import forecasts
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.records import MetricKind, MetricPoint

@@ -10,11 +10,11 @@ import pytest
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.remediation.orchestrators.kubernetes.logs import follow
+from engine.integrations.kubernetes.logs import follow
 from engine.remediation.resources.bindings import Kubernetes, Systemd
-from engine.server import shared_log
-from engine.server.log_socket import serve_log_socket
-from engine.server.log_sources import LogSources
+from engine.server.telemetry import shared_log
+from engine.server.telemetry.log_socket import serve_log_socket
+from engine.server.telemetry.log_sources import LogSources
 from engine.telemetry import log_commands
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import LogFormat

@@ -9,7 +9,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.views.coverage import source_rows
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.stream.state import Health
 from engine.telemetry.adapters import alertmanager, otlp, prometheus_api
 from engine.telemetry.adapters.prometheus_settings import Query

@@ -15,7 +15,7 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
-from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.telemetry import recording
 from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
 from engine.telemetry.history import History

@@ -4,8 +4,8 @@ import os
 
 import pytest
 
+from engine.integrations.nginx.configuration import COMBINED
 from engine.topology.proxy.model import AccessLog, Binding
-from engine.topology.proxy.nginx import COMBINED
 from engine.topology.proxy.read import read_config
 
 MAIN = "etc/nginx/nginx.conf"

@@ -10,7 +10,7 @@ from engine.checks.sites.collectors import ProbedSite, SiteCollector
 from engine.checks.sites.history import ProbeHistory, ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.checks.sites.visitors import proven_ms
-from engine.server.machine_walks import run_walks
+from engine.server.walks.machine_walks import run_walks
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind

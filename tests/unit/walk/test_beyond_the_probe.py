@@ -15,7 +15,7 @@ from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.core.codec import Malformed
-from engine.server.machine_walks import run_walks
+from engine.server.walks.machine_walks import run_walks
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind

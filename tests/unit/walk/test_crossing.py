@@ -3,7 +3,12 @@
 import asyncio
 
 from engine.checks.model import CheckedObject
-from engine.server.walk_crossing import MAX_HOPS, continue_walk, on_node, without_log_lines
+from engine.server.diagnostics.walk_crossing import (
+    MAX_HOPS,
+    continue_walk,
+    on_node,
+    without_log_lines,
+)
 from engine.topology.health import Availability
 from engine.walk.model import Cause, Step, StepResult, Walk
 from engine.walk.printing import walk_lines

@@ -13,7 +13,7 @@ from engine.checks.settings import ChecksConfig
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
 from engine.server import inspection
-from engine.server.machine_walks import run_walks
+from engine.server.walks.machine_walks import run_walks
 from engine.topology.health import Availability
 from engine.topology.proxy.model import Address
 from engine.walk.model import Walk, WalkedService

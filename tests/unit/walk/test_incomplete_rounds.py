@@ -5,8 +5,8 @@ import pytest
 from engine.checks.collector import CheckContext
 from engine.checks.model import CheckedObject, CheckReport
 from engine.checks.sites.catalogue import DENIED_PATH
-from engine.server import walk_collector
-from engine.server.walk_collector import MachineState, WalkCollector
+from engine.server.walks import walk_collector
+from engine.server.walks.walk_collector import MachineState, WalkCollector
 from engine.topology.health import Availability, SiteHealth
 from engine.walk.model import Cause, Step, StepResult, Walk
 

@@ -7,7 +7,7 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult
 from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
 from engine.checks.tracking import ReportBuilder
 from engine.core.installation import COMMAND
-from engine.server.walk_collector import MachineState, WalkCollector
+from engine.server.walks.walk_collector import MachineState, WalkCollector
 from engine.summary.findings import reported_finding, request_path
 from engine.telemetry.check_results import CheckResults
 from engine.topology.health import Availability, SiteHealth

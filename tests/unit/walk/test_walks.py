@@ -15,8 +15,8 @@ import pytest
 from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.core.codec import Malformed
-from engine.server.machine_walks import run_walks
-from engine.server.walked_services import walk_inputs
+from engine.server.walks.machine_walks import run_walks
+from engine.server.walks.walked_services import walk_inputs
 from engine.topology.health import Availability
 from engine.topology.model import Route, Site, SystemMap
 from engine.topology.proxy.model import Address, RouteKind

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import limit_in, may_use_none, not_made_in
 from engine._compat.kept.former_judge.mounts import Found
@@ -14,7 +13,8 @@ from engine._compat.kept.former_judge.services import found_by
 from engine._compat.kept.former_judge.sources import certificates_among
 from engine._compat.kept.former_judge.told import account_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import Pod, unix_ms
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod, unix_ms
 
 _NOT_MADE = ("FailedCreate", "ReplicaSetCreateError", "FailedPlacement", "FailedDaemonPod")
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -51,9 +51,14 @@ class Admission:
             for reason, message, at_ms in said:
                 if reason in _NOT_MADE:
                     kind, thing = not_made_in(message)
-                    limit = self._limiting(message) if kind is OrchestratorFindingKind.REFUSED else ""
+                    limit = (
+                        self._limiting(message) if kind is OrchestratorFindingKind.REFUSED else ""
+                    )
                     if may_use_none(message):
-                        kind, thing = OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account_of(maker)}"
+                        kind, thing = (
+                            OrchestratorFindingKind.NO_RIGHT,
+                            f"ServiceAccount {account_of(maker)}",
+                        )
                     elif kind is OrchestratorFindingKind.REFUSED and not thing:
                         blamed = self._refusals.blamed(message, maker)
                         if blamed is not None:
@@ -101,7 +106,11 @@ class Admission:
         if named or len(hooks) == 1:
             return OrchestratorFindingKind.NO_ANSWER, (named or hooks)[0].title, ""
         thing = next(filter(None, map(self._only, _WEBHOOKS)), service)
-        return (OrchestratorFindingKind.NO_ANSWER if thing else OrchestratorFindingKind.REFUSED), thing, ""
+        return (
+            (OrchestratorFindingKind.NO_ANSWER if thing else OrchestratorFindingKind.REFUSED),
+            thing,
+            "",
+        )
 
     def _between(self, message: str, service: str) -> Iterator[Found]:
         """What keeps pods that work from answering: a certificate that has expired."""

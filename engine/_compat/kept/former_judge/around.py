@@ -14,7 +14,7 @@ from engine._compat.kept.former_judge.others import Other
 from engine._compat.kept.former_judge.services import spellings
 from engine._compat.kept.former_judge.supplies import Supplies
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import ContainerStatus, Pod, Terminated, unix_ms
+from engine.integrations.kubernetes.diagnosis.state import ContainerStatus, Pod, Terminated, unix_ms
 
 OF_LATE_MS = 600_000
 """What happened longer ago to pods that work is history."""

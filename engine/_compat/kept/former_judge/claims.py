@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.kubernetes_diagnosis.state import Metadata
+from engine.integrations.kubernetes.diagnosis.state import Metadata
 
 
 class ClaimSpec(msgspec.Struct, frozen=True, rename="camel"):

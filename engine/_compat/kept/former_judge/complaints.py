@@ -8,7 +8,6 @@ of late.
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from engine.consensus.cluster.findings import MAX_FINDINGS, FINDING_EXPLANATIONS, OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.admission import Admission
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.beside import at_fault, passes
@@ -24,7 +23,13 @@ from engine._compat.kept.former_judge.services import Selections
 from engine._compat.kept.former_judge.told import Told, may_be_passed_on, pattern_of
 from engine._compat.kept.former_judge.uses import used_by
 from engine._compat.kept.former_judge.victims import Victims
-from engine.kubernetes_diagnosis.state import Metadata, Pod, unix_ms
+from engine.consensus.cluster.findings import (
+    FINDING_EXPLANATIONS,
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
+from engine.integrations.kubernetes.diagnosis.state import Metadata, Pod, unix_ms
 
 MAX_OWNERS = 4
 """From a pod up to whoever made its makers."""
@@ -34,7 +39,11 @@ _ONLY_HERE = (
 )
 """What a node may bring about a pod that works elsewhere."""
 _EXPLAINS = (OrchestratorFindingKind.NODE, OrchestratorFindingKind.MISSING)
-_VAGUE = (OrchestratorFindingKind.REFUSED, OrchestratorFindingKind.CANNOT_START, OrchestratorFindingKind.NO_NODE_FITS)
+_VAGUE = (
+    OrchestratorFindingKind.REFUSED,
+    OrchestratorFindingKind.CANNOT_START,
+    OrchestratorFindingKind.NO_NODE_FITS,
+)
 _OVER = {"Succeeded", "Failed"}
 """How pods of a Job end, which tries again until one succeeds."""
 
@@ -162,7 +171,12 @@ class _Cluster:
         if not told and (self._around.complains(workload) or workload.is_stalled):
             told.append(((OrchestratorFindingKind.AILS_BESIDE, "", ""), self._now_ms))
         if not told and any(map(self._reader.wavers, well)):
-            told.append(((OrchestratorFindingKind.AILS_BESIDE, "", "fails its probe at times"), self._now_ms))
+            told.append(
+                (
+                    (OrchestratorFindingKind.AILS_BESIDE, "", "fails its probe at times"),
+                    self._now_ms,
+                )
+            )
         merged: dict[tuple[OrchestratorFindingKind, str], OrchestratorFinding] = {}
         for (kind, thing, detail), at_ms in told:
             thing = thing if may_be_passed_on(thing) else workload.title
@@ -188,7 +202,9 @@ class _Cluster:
             ill = thing.removeprefix("Node ")
             if kind is OrchestratorFindingKind.NO_NETWORK:
                 yield kind, self._connectors.of(node) or thing, detail
-            elif kind is OrchestratorFindingKind.NODE and (awaited := self._connectors.awaited_by(ill)):
+            elif kind is OrchestratorFindingKind.NODE and (
+                awaited := self._connectors.awaited_by(ill)
+            ):
                 yield awaited
             elif kind is OrchestratorFindingKind.NOT_STARTED and node and self._connectors.of(node):
                 yield OrchestratorFindingKind.NO_NETWORK, self._connectors.of(node), ""

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.admission import Admission
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.mounts import Found
 from engine._compat.kept.former_judge.objects import Things, Workload
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.pods import Pods
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 SEVERAL = 2
 """So many do not fail on one node, or work on all others, by chance."""

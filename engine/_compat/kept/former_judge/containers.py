@@ -1,6 +1,6 @@
 """How far the containers of a pod have come (pure)."""
 
-from engine.kubernetes_diagnosis.state import ContainerStatus, Pod, unix_ms
+from engine.integrations.kubernetes.diagnosis.state import ContainerStatus, Pod, unix_ms
 
 WAITS = "an init container goes on"
 NOT_MADE = ("ContainerCreating", "PodInitializing")

@@ -9,7 +9,6 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.objects import Things
 from engine._compat.kept.former_judge.syntax import (
     REMARK,
@@ -18,7 +17,8 @@ from engine._compat.kept.former_judge.syntax import (
 )
 from engine._compat.kept.former_judge.told import Told
 from engine._compat.kept.former_judge.uses import MAX_WORDS, used_by
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 _HOST = r"([a-z][a-z0-9-]{0,62})"
 _ADDRESS = re.compile(

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.kubernetes_diagnosis.state import unix_ms
+from engine.integrations.kubernetes.diagnosis.state import unix_ms
 
 NOT_PLACED = "no scheduler has looked at it"
 """What is said of a pod of which nothing is told."""

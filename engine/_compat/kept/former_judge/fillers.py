@@ -5,7 +5,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import taken_in
 from engine._compat.kept.former_judge.objects import Things
@@ -13,7 +12,8 @@ from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.room import amount
 from engine._compat.kept.former_judge.told import Told
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 _ON_NODE = re.compile(r"local|host|node")
 """What is in the names of storage classes whose volumes are folders of a node."""
@@ -29,7 +29,9 @@ class Fillers:
         self._around = around
         self._told = told
 
-    def of(self, told: Told, complaint: OrchestratorFinding) -> tuple[OrchestratorFindingKind, str] | None:
+    def of(
+        self, told: Told, complaint: OrchestratorFinding
+    ) -> tuple[OrchestratorFindingKind, str] | None:
         """Who has filled the node that a complaint is about.
 
         That is who wrote gigabytes to it, took its memory, or else alone keeps data there. Kubernetes throws out

@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.mounts import Found
 from engine._compat.kept.former_judge.objects import Workload
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 
 def made_up_for(pods: Sequence[Pod], newest: Workload, around: Around) -> set[str]:
@@ -33,4 +33,8 @@ def made_up_for(pods: Sequence[Pod], newest: Workload, around: Around) -> set[st
 def beside(found: Found) -> Found:
     """The same, as something that keeps nothing from working."""
     kind, thing, detail = found
-    return (OrchestratorFindingKind.AILS_BESIDE if kind is OrchestratorFindingKind.NODE else kind), thing, detail
+    return (
+        (OrchestratorFindingKind.AILS_BESIDE if kind is OrchestratorFindingKind.NODE else kind),
+        thing,
+        detail,
+    )

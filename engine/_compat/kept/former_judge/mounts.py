@@ -1,10 +1,10 @@
 """Why a pod's volumes are not there, or a node does not mount them (pure)."""
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.machine_words import is_of_machine, lacks_driver
 from engine._compat.kept.former_judge.volume_words import is_held, is_late, is_of_volume, volumes_in
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 HELD = "another node has it"
 LACKS = "cannot mount such a volume"
@@ -41,7 +41,11 @@ class Mounts:
         if lacks_driver(text):
             return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", LACKS
         if is_of_machine(text) and not thing.startswith("PersistentVolume"):
-            return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot write a volume"
+            return (
+                OrchestratorFindingKind.NODE,
+                f"Node {pod.spec.node_name}",
+                "cannot write a volume",
+            )
         if not thing:
             return OrchestratorFindingKind.CANNOT_START, "", "a volume cannot be mounted"
         if "non-existent" in text:

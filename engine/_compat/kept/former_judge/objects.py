@@ -11,12 +11,12 @@ from typing import Any
 
 import msgspec
 
-from engine.core.io.bounded_json import gc_paused
 from engine._compat.kept.former_judge.claims import Claim
 from engine._compat.kept.former_judge.events import Event
 from engine._compat.kept.former_judge.labels import Labelled
 from engine._compat.kept.former_judge.others import Other, Others
-from engine.kubernetes_diagnosis.state import Condition, Metadata, Pod
+from engine.core.io.bounded_json import gc_paused
+from engine.integrations.kubernetes.diagnosis.state import Condition, Metadata, Pod
 
 MAX_THINGS = 20_000
 """Of one look at a namespace."""

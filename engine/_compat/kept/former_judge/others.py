@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from engine._compat.kept.former_judge.references import Pointer, pointers_in
-from engine.kubernetes_diagnosis.state import Metadata
+from engine.integrations.kubernetes.diagnosis.state import Metadata
 
 _GOOD = (
     *("Ready", "Available", "Accepted", "Programmed", "ResolvedRefs", "Synced"),

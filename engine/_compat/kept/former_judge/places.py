@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import (
     NO_PORT,
@@ -23,7 +22,8 @@ from engine._compat.kept.former_judge.room import (
 )
 from engine._compat.kept.former_judge.told import pattern_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 _CLAIM = "PersistentVolumeClaim "
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence, Set
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import KILLED, Around
 from engine._compat.kept.former_judge.containers import (
     CANNOT_RUN,
@@ -37,7 +36,8 @@ from engine._compat.kept.former_judge.noise import lasting
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.scheduling import Unplaced
 from engine._compat.kept.former_judge.volume_words import volumes_in
-from engine.kubernetes_diagnosis.state import ContainerStatus, Pod, unix_ms
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import ContainerStatus, Pod, unix_ms
 
 STARTS_MS = 60_000
 """So long a pod may take from its start until it is ready."""
@@ -116,12 +116,18 @@ class Pods:
         elif pod.status.phase == "Failed" and not pod.status.container_statuses:
             taken = NO_PORT if lacks_port(pod.status.message) else ""
             took_long = reason == "DeadlineExceeded"
-            yield OrchestratorFindingKind.ENDS if took_long else OrchestratorFindingKind.NO_NODE_FITS, "", taken
+            yield (
+                OrchestratorFindingKind.ENDS if took_long else OrchestratorFindingKind.NO_NODE_FITS,
+                "",
+                taken,
+            )
         else:
             found = list(self._of_containers(pod))
             waits = any(it.state.waiting for it in pod.status.container_statuses)
             if not found and waits and self._now_ms - since_ms(pod) >= STARTS_MS:
-                found.append((OrchestratorFindingKind.NOT_STARTED, "", ""))  # One of several, for instance.
+                found.append(
+                    (OrchestratorFindingKind.NOT_STARTED, "", "")
+                )  # One of several, for instance.
             yield from found
 
     def wavers(self, pod: Pod) -> bool:
@@ -159,7 +165,9 @@ class Pods:
             elif event.reason != "FailedSync" or volumes_in(event.text):
                 found.append(self._mounts.of_volumes(pod, event.text))
         if not found and self._around.is_broken(pod.spec.node_name):
-            found.append((OrchestratorFindingKind.NODE, node, self._around.ails(pod.spec.node_name)))
+            found.append(
+                (OrchestratorFindingKind.NODE, node, self._around.ails(pod.spec.node_name))
+            )
         if not found and self._now_ms - since_ms(pod) >= STARTS_MS:
             lacked = self._supplies.lacked_volumes(pod)
             found += [(OrchestratorFindingKind.MISSING, it, "") for it in lacked]
@@ -169,12 +177,20 @@ class Pods:
 
     def _of_image(self, pod: Pod, status: ContainerStatus) -> Found:
         if any(map(is_of_machine, self._why(pod, status))):
-            return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot keep its image"
+            return (
+                OrchestratorFindingKind.NODE,
+                f"Node {pod.spec.node_name}",
+                "cannot keep its image",
+            )
         told = (it.text for it in self._about(pod) if it.reason == _NO_LOGIN)
         secret = next(filter(None, map(pull_secret_in, told)), "")
         if any(map(is_not_of_login, self._why(pod, status))):
             return OrchestratorFindingKind.NO_IMAGE, "", NO_MATTER_WHO
-        return (OrchestratorFindingKind.MISSING if secret else OrchestratorFindingKind.NO_IMAGE), secret, ""
+        return (
+            (OrchestratorFindingKind.MISSING if secret else OrchestratorFindingKind.NO_IMAGE),
+            secret,
+            "",
+        )
 
     def _of_settings(self, pod: Pod, status: ContainerStatus) -> Found:
         why = self._why(pod, status)
@@ -182,9 +198,17 @@ class Pods:
         if missing:
             return OrchestratorFindingKind.MISSING, missing, ""
         if any(map(is_of_machine, why)):
-            return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
+            return (
+                OrchestratorFindingKind.NODE,
+                f"Node {pod.spec.node_name}",
+                "cannot make containers",
+            )
         thing = self._supplies.source(pod, named) if (named := volumes_in(" ".join(why))) else ""
-        return (OrchestratorFindingKind.NO_VOLUME if thing else OrchestratorFindingKind.CANNOT_START), thing, ""
+        return (
+            (OrchestratorFindingKind.NO_VOLUME if thing else OrchestratorFindingKind.CANNOT_START),
+            thing,
+            "",
+        )
 
     def _why(self, pod: Pod, status: ContainerStatus) -> list[str]:
         """What the node says of a container that it cannot make; never what a probe was answered."""
@@ -211,14 +235,26 @@ class Pods:
             elif waiting in NOT_MADE:
                 not_made = True
             elif waiting in _NOT_RUN and (is_of_machine(message) or is_of_runtime(message)):
-                yield OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
+                yield (
+                    OrchestratorFindingKind.NODE,
+                    f"Node {pod.spec.node_name}",
+                    "cannot make containers",
+                )
             elif self._ended(it, may_end=first or is_of_job):
                 found = self._of_end(pod, it)
                 once = found[0] is OrchestratorFindingKind.ENDS and is_back(it)
                 yield (OrchestratorFindingKind.AILS_BESIDE, "", ONCE) if once else found
             elif waiting:
                 ends = waiting == _ENDS_AGAIN  # Though nobody says how.
-                yield (OrchestratorFindingKind.ENDS if ends else OrchestratorFindingKind.CANNOT_START), "", ""
+                yield (
+                    (
+                        OrchestratorFindingKind.ENDS
+                        if ends
+                        else OrchestratorFindingKind.CANNOT_START
+                    ),
+                    "",
+                    "",
+                )
             elif self._is_late(pod, it):
                 yield OrchestratorFindingKind.FAILS_PROBE, "", WAITS if first else ""
         if not_made and not any(map(has_begun, statuses)):

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from engine._compat.kept.former_judge.others import Other
-from engine.kubernetes_diagnosis.state import Pod
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 DNS_PORT = 53
 

@@ -8,7 +8,7 @@ from engine._compat.kept.former_judge.once import once
 from engine._compat.kept.former_judge.others import Other, Others
 from engine._compat.kept.former_judge.services import spellings
 from engine._compat.kept.former_judge.told import NO_CHOICE, Told
-from engine.kubernetes_diagnosis.state import Metadata, Pod
+from engine.integrations.kubernetes.diagnosis.state import Metadata, Pod
 
 _ANY = "*"
 _ADMITTED = "openshift.io/scc"

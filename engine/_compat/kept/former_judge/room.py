@@ -10,7 +10,7 @@ from engine._compat.kept.former_judge.objects import Node, Service, Workload
 from engine._compat.kept.former_judge.once import once
 from engine._compat.kept.former_judge.told import pattern_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import Pod
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 _QUANTITY = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)(m|[kKMGTPE]i?)?")
 _STEPS = "kMGTPE"

@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import OF_LATE_MS
 from engine._compat.kept.former_judge.containers import is_gated
 from engine._compat.kept.former_judge.mounts import Found
@@ -14,7 +13,8 @@ from engine._compat.kept.former_judge.policies import is_about, labels_asked_by,
 from engine._compat.kept.former_judge.services import Selections, is_of, spellings
 from engine._compat.kept.former_judge.sources import root_of
 from engine._compat.kept.former_judge.uses import used_by
-from engine.kubernetes_diagnosis.state import Metadata, Pod, unix_ms
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Metadata, Pod, unix_ms
 
 MADE_IN_MS = 60_000
 """Whoever makes something may touch it again within this time."""
@@ -136,7 +136,10 @@ class Routes:
             elif self._leads_astray(service, well):
                 yield (OrchestratorFindingKind.LEADS_ASTRAY, title, ""), _made_ms(metadata)
             elif service.awaits_address:
-                yield (OrchestratorFindingKind.AILS_BESIDE, title, "has no address"), _made_ms(metadata)
+                yield (
+                    (OrchestratorFindingKind.AILS_BESIDE, title, "has no address"),
+                    _made_ms(metadata),
+                )
         for one in self._unfounded(others):
             yield (OrchestratorFindingKind.LEADS_ASTRAY, one.title, ""), _made_ms(one.metadata)
         for it in filter(self._points_nowhere, others):
@@ -155,7 +158,10 @@ class Routes:
         """What complains of itself, or names something that does, as a route does its gateway."""
         for it in others:
             if it.ails:
-                yield (OrchestratorFindingKind.AILS_BESIDE, it.title, it.ails), _made_ms(it.metadata)
+                yield (
+                    (OrchestratorFindingKind.AILS_BESIDE, it.title, it.ails),
+                    _made_ms(it.metadata),
+                )
             for named in {f"{one.kind} {one.name}" for one in it.pointers} & self._ailing_titles:
                 root = root_of(named, self._things.listed, lambda _: False)
                 yield (OrchestratorFindingKind.AILS_BESIDE, root, ""), _made_ms(it.metadata)

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.events import NOT_PLACED, Event
 from engine._compat.kept.former_judge.messages import is_of_taint, no_place_in, not_made_in
 from engine._compat.kept.former_judge.mounts import Found, Mounts
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 
 class Unplaced:
@@ -48,7 +48,9 @@ class Unplaced:
         kind, detail = no_place_in(text, nodes_ail=nodes_ail)
         choosy = self._around.choosy_nodes if is_of_taint(text) else []
         if kind is OrchestratorFindingKind.NO_NODE_FITS and choosy:
-            yield from ((OrchestratorFindingKind.NODE, f"Node {it}", "takes no such pods") for it in choosy)
+            yield from (
+                (OrchestratorFindingKind.NODE, f"Node {it}", "takes no such pods") for it in choosy
+            )
             return
         if kind is OrchestratorFindingKind.NO_VOLUME:
             # Only where a volume is can be in conflict with where a pod may run.

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 
 from engine._compat.kept.former_judge.objects import Service, Things
-from engine.kubernetes_diagnosis.state import Pod
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 MAX_NAMES = 8_192
 """Whose spellings are remembered from look to look."""

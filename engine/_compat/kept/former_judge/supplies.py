@@ -3,13 +3,13 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.events import Event
 from engine._compat.kept.former_judge.messages import not_made_in
 from engine._compat.kept.former_judge.objects import Things
 from engine._compat.kept.former_judge.once import once_a_look
 from engine._compat.kept.former_judge.others import Other
-from engine.kubernetes_diagnosis.state import Pod
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 _CLAIM = "PersistentVolumeClaim"
 _MADE_FOR_CLAIM = "pvc-"

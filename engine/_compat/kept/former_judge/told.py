@@ -6,12 +6,12 @@ from functools import cached_property
 
 import msgspec
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.containers import WAITS
 from engine._compat.kept.former_judge.labels import Labelled
 from engine._compat.kept.former_judge.objects import Service, Workload
 from engine._compat.kept.former_judge.once import once
-from engine.kubernetes_diagnosis.state import Metadata, Pod
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Metadata, Pod
 
 NO_CHOICE = "default"
 """Whom pods act as that name nobody."""
@@ -94,7 +94,12 @@ class Told(msgspec.Struct, frozen=True, dict=True, eq=False):
 
 
 def because(
-    first: OrchestratorFinding, kind: OrchestratorFindingKind, thing: str, *, detail: str = "", suffers: bool = False
+    first: OrchestratorFinding,
+    kind: OrchestratorFindingKind,
+    thing: str,
+    *,
+    detail: str = "",
+    suffers: bool = False,
 ) -> OrchestratorFinding:
     """The same trouble, by its cause."""
     return msgspec.structs.replace(first, kind=kind, thing=thing, detail=detail, suffers=suffers)

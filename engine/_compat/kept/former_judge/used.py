@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import is_of_login
 from engine._compat.kept.former_judge.objects import Service, Things
@@ -18,7 +17,8 @@ from engine._compat.kept.former_judge.services import Selections
 from engine._compat.kept.former_judge.sources import certificates_among, stale
 from engine._compat.kept.former_judge.told import NO_CHOICE, Told, pattern_of
 from engine._compat.kept.former_judge.uses import named_by, used_by
-from engine.kubernetes_diagnosis.state import Metadata, unix_ms
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.integrations.kubernetes.diagnosis.state import Metadata, unix_ms
 
 JUST_BEFORE_MS = 600_000
 """A change hurts within this time, or seldom is the cause."""

@@ -7,7 +7,7 @@ from typing import Any
 from engine._compat.kept.former_judge.once import once
 from engine._compat.kept.former_judge.references import pointers_in
 from engine._compat.kept.former_judge.supplies import objects_of
-from engine.kubernetes_diagnosis.state import Pod
+from engine.integrations.kubernetes.diagnosis.state import Pod
 
 MAX_WORDS = 65_536
 """Characters of a pod's settings and commands that are looked at for Services."""

@@ -1,1 +1,1 @@
-"""What one module had that a folder of ``engine.remediation.orchestrators`` has in several."""
+"""What one module had that a folder of ``engine.platforms`` has in several."""

@@ -1,7 +1,7 @@
 """What ``engine.config.discovery.containers`` offered."""
 
-from engine.remediation.orchestrators.docker.find import discover_containers, docker_host
-from engine.remediation.orchestrators.kubernetes.find import (
+from engine.integrations.docker.find import discover_containers, docker_host
+from engine.integrations.kubernetes.find import (
     discover_workloads,
     kubernetes_context,
     no_cluster,

@@ -1,7 +1,7 @@
 """What ``engine.remediation.resources.docker`` offered."""
 
-from engine.remediation.orchestrators.docker.change import restart
-from engine.remediation.orchestrators.docker.read import (
+from engine.integrations.docker.change import restart
+from engine.integrations.docker.read import (
     ContainerReader,
     containers_of,
     project_containers,

@@ -1,6 +1,6 @@
 """What ``engine.remediation.resources.kubernetes`` offered."""
 
-from engine.remediation.orchestrators.kubernetes.change import change, replicas, scale
-from engine.remediation.orchestrators.kubernetes.read import WorkloadReader, watch
+from engine.integrations.kubernetes.change import change, replicas, scale
+from engine.integrations.kubernetes.read import WorkloadReader, watch
 
 __all__ = ["WorkloadReader", "change", "replicas", "scale", "watch"]

@@ -1,6 +1,6 @@
 """What ``engine.remediation.resources.supervisord`` offered."""
 
-from engine.remediation.orchestrators.supervisord.change import restart
-from engine.remediation.orchestrators.supervisord.read import look
+from engine.integrations.supervisord.change import restart
+from engine.integrations.supervisord.read import look
 
 __all__ = ["look", "restart"]

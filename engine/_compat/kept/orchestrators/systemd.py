@@ -1,6 +1,6 @@
 """What ``engine.remediation.resources.systemd`` offered."""
 
-from engine.remediation.orchestrators.systemd.change import change
-from engine.remediation.orchestrators.systemd.read import UnitReader
+from engine.integrations.systemd.change import change
+from engine.integrations.systemd.read import UnitReader
 
 __all__ = ["UnitReader", "change"]

@@ -11,8 +11,8 @@ from engine.changes.host.launch import MAX_WORDS
 from engine.changes.host.servers import Loading, is_general_program, server_of
 from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
-from engine.core.procfs.read import read_process_stat, ticks_per_second
 from engine.host.processes import process_tree
+from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.users import User, process_user
 
 CLOCK_STEP_MS = 20

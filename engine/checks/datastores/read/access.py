@@ -23,7 +23,6 @@ from engine.checks.datastores.read.credentials import (
     is_pending,
     load_account,
 )
-from engine.checks.datastores.read.postgres_image import image_superuser
 from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.read.rejections import Attempt, RejectedLogins, Rejection
 from engine.checks.datastores.settings import (
@@ -37,6 +36,7 @@ from engine.core.installation import COMMAND
 from engine.host.effects import LoginTest
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, socket_inodes
+from engine.integrations.postgres.read.image import image_superuser
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""

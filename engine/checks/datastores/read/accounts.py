@@ -17,14 +17,14 @@ from engine.checks.datastores.accounts import (
 from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
 from engine.checks.datastores.read.base import StoreConnection
 from engine.checks.datastores.read.credentials import StoredAccount, account_file
-from engine.checks.datastores.read.mysql_connection import MysqlConnection
-from engine.checks.datastores.read.postgres_connection import PostgresConnection
-from engine.checks.datastores.read.rabbitmq import ManagementApi
-from engine.checks.datastores.read.redis_connection import RedisConnection
 from engine.checks.datastores.settings import StoreType
 from engine.core.io.files import replace_file
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
+from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.integrations.rabbitmq.read.collector import ManagementApi
+from engine.integrations.redis.read.connection import RedisConnection
 
 RABBITMQCTL_TIMEOUT_S = 60.0
 """Each call starts an Erlang node, which is slow on a busy machine."""

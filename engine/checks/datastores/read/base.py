@@ -27,10 +27,10 @@ from engine.checks.datastores.read.access import (
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
-from engine.checks.datastores.read.socket_tables import tcp_connections
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckFinding, CollectorStatus
+from engine.host.socket_tables import tcp_connections
 
 MAX_RETRY_MS = 60_000
 """The longest pause between other failed attempts. It grows with the duration of the failure."""

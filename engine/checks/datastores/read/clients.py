@@ -8,7 +8,6 @@ import msgspec
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import ServerProcess
-from engine.checks.datastores.read.socket_tables import plain_address, tcp_connections, unix_peers
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.host.processes import (
@@ -18,6 +17,7 @@ from engine.host.processes import (
     socket_inodes,
     status_numbers,
 )
+from engine.host.socket_tables import plain_address, tcp_connections, unix_peers
 
 
 class ClientDirectory:

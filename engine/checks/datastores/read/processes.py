@@ -8,7 +8,6 @@ import msgspec
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.settings import StoreType
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import (
     MAX_PROC_BYTES,
@@ -18,6 +17,7 @@ from engine.host.processes import (
     socket_inodes,
     status_numbers,
 )
+from engine.host.procfs import read_tcp_sockets
 
 MAX_TCP_ROWS = 28_000
 """Maximum number of rows read from each TCP table."""

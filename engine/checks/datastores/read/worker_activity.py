@@ -7,8 +7,8 @@ from typing import NamedTuple
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.queues import as_busy, stalled_worker
 from engine.checks.model import CheckFinding
-from engine.core.procfs.read import read_process_stat
 from engine.host.processes import proc_text, process_tree
+from engine.host.procfs import read_process_stat
 
 SPAN_MS = 20_000
 """The time over which a worker's activity is averaged."""

@@ -9,10 +9,8 @@ from contextlib import suppress
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
-from engine.checks.datastores.read.socket_tables import unix_peers
 from engine.checks.evidence.model import Peer, ProcessState, SocketGroup
 from engine.checks.host.read import proc
-from engine.core.procfs.read import read_process_stat, read_tcp_sockets
 from engine.core.procfs.stat import ProcessStat
 from engine.core.procfs.tcp import TcpSocket, TcpState
 from engine.host.processes import (
@@ -23,6 +21,8 @@ from engine.host.processes import (
     process_tree,
     socket_inodes,
 )
+from engine.host.procfs import read_process_stat, read_tcp_sockets
+from engine.host.socket_tables import unix_peers
 
 MAX_PROCESSES = 64
 MAX_THREADS = 128

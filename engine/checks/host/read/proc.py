@@ -9,7 +9,7 @@ from itertools import islice
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import Mount, mount_of, parse_mounts
-from engine.core.process.halted import tree_of
+from engine.host.halted import tree_of
 
 MAX_FILE_BYTES = 1 << 20
 MAX_PROCESSES = 4_096

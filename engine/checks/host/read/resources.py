@@ -14,8 +14,8 @@ from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_find
 from engine.checks.host.read import cgroups, proc
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus, HostUsage
-from engine.core.procfs.read import read_cpu_times
 from engine.core.procfs.stat import CpuTimes
+from engine.host.procfs import read_cpu_times
 
 ONCE_SAMPLE_S = 1.0
 """The time between the two readings from which a single run computes rates."""

@@ -10,7 +10,7 @@ from engine.checks.host.load import ServiceLoad
 from engine.checks.host.processes import ProgramUsage, by_program
 from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import read_cpu_quota, with_parents
-from engine.core.procfs.read import read_process_stat, read_process_state, ticks_per_second
+from engine.host.procfs import read_process_stat, read_process_state, ticks_per_second
 
 MAX_THREADS = 64
 """Maximum number of threads whose waiting time is read in one process."""

@@ -13,7 +13,7 @@ from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import own_cgroups, with_parents
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
 from engine.checks.model import CollectorStatus
-from engine.core.procfs.read import read_tcp_lines
+from engine.host.procfs import read_tcp_lines
 
 MAX_COUNTED_FILES = 70_000
 MAX_SOCKET_ROWS = 100_000

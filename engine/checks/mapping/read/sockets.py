@@ -6,8 +6,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
-from engine.checks.datastores.read.socket_tables import unix_peers
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import (
     local_addresses,
@@ -16,6 +14,8 @@ from engine.host.processes import (
     proc_text,
     socket_inodes,
 )
+from engine.host.procfs import read_tcp_sockets
+from engine.host.socket_tables import unix_peers
 from engine.topology.addresses import LOOPBACK_OF_WILDCARD
 from engine.topology.model import Listener
 from engine.topology.proxy.model import Address

@@ -8,9 +8,9 @@ from engine.checks.synthetic.certificates import TlsEndpoint
 from engine.checks.synthetic.read.tls import LOOPBACK_OF_WILDCARD, is_local
 from engine.checks.traffic.read.processes import process_tree
 from engine.core.net.host_names import is_address
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import network_of, socket_inodes
+from engine.host.procfs import read_tcp_sockets
 from engine.topology.proxy.model import Binding
 from engine.topology.proxy.read import config_of_processes
 

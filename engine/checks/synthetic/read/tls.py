@@ -17,12 +17,12 @@ from engine.checks.synthetic.certificates import (
 )
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
 from engine.host.effects import ConnectionTest
 from engine.host.http_exchange import client_context
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, process_tree, socket_inodes
+from engine.host.procfs import read_tcp_sockets
 
 TIMEOUT_S = 3.0
 MAX_CHAIN = 16

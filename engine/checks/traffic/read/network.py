@@ -10,8 +10,8 @@ from engine.checks.collector import ServiceTarget
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.traffic.blocking import ProxyNetwork, block_objection, parse_address, web_ports
 from engine.checks.traffic.read.processes import read_listeners
-from engine.core.procfs.read import MAX_TCP_ROWS, read_tcp_lines
 from engine.core.procfs.tcp import decode_address, parse_tcp_rows
+from engine.host.procfs import MAX_TCP_ROWS, read_tcp_lines
 
 MAX_FILE_CHARS = 1 << 20
 _CAP_NET_ADMIN = 12

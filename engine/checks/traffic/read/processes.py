@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.traffic.upstreams import Listener
-from engine.core.procfs.read import read_tcp_sockets
 from engine.core.procfs.tcp import TcpState
+from engine.host.procfs import read_tcp_sockets
 
 WEB_SERVERS = frozenset(
     {"nginx", "openresty", "apache2", "httpd", "haproxy", "traefik", "caddy", "envoy"}

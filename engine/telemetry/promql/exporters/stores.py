@@ -5,10 +5,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
-from engine.checks.datastores import connections, counters, locks, redis, replication, sessions
+from engine.checks.datastores import connections, counters, locks, replication, sessions
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.checks.datastores.read_only import READ_ONLY, ReadOnlySetting, WriteHistory, WriteState
-from engine.checks.datastores.redis import RedisHistory, RedisInfo, RedisReading
 from engine.checks.datastores.replication import ReplicationLink, ReplicationState
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
@@ -16,6 +15,8 @@ from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.services import SERVICE_DOWN
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import counted, duration
+from engine.integrations.redis import findings as redis
+from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
 from engine.telemetry.promql.answers import Sample
 from engine.telemetry.promql.exporters.base import (
     ExporterChecks,

@@ -9,13 +9,13 @@ from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import CloseIdleConnections, OutcomeKind, StopQuery
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.databases import (
     CloseIdleConnectionsHandler,
     Databases,
     StopQueryHandler,
 )
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from tests.unit.checks.datastores.servers import until

@@ -16,7 +16,7 @@ from engine.checks.datastores.read.credentials import load_account
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.cli.monitoring_accounts import offer_accounts, offer_monitoring_accounts
 from engine.core.paths import DataPaths
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, redis
 
 pytestmark = pytest.mark.fleet

@@ -6,11 +6,11 @@ import pytest
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.accounts import rds_signal_statement
-from engine.checks.datastores.read import mysql_signals
 from engine.checks.datastores.read.access import StoreError, locate
-from engine.checks.datastores.read.mysql import read_sessions
-from engine.checks.datastores.read.mysql_connection import MysqlConnection
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.integrations.mysql.read import signals as mysql_signals
+from engine.integrations.mysql.read.collector import read_sessions
+from engine.integrations.mysql.read.connection import MysqlConnection
 from tests.unit.checks.datastores.servers import Monitor, until
 from tests.unit.checks.datastores.test_mysql import monitor, pytestmark, run, server, started
 

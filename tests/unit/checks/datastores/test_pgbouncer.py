@@ -10,13 +10,14 @@ import pg8000.native
 import pytest
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores import fix_targets, locks, pools
+from engine.checks.datastores import fix_targets, locks
 from engine.checks.datastores.collectors import datastore_collectors, store_types
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.model import FindingSeverity
 from engine.core.types import ObjectRef, StopQuery
+from engine.integrations.pgbouncer import pools
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions import databases
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import (
     AS_OWNER,

@@ -20,9 +20,9 @@ from engine.cli.prompts import TerminalPrompter
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, StopQuery
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions import databases
-from engine.remediation.orchestrators.tools import ActionRefusedError
-from engine.server.check_socket import serve_check_socket
+from engine.server.delivery.check_socket import serve_check_socket
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import OWNER, Monitor, until
 from tests.unit.checks.datastores.test_postgres import server, started

@@ -12,9 +12,9 @@ from engine.changes.read.schemas import SchemaObserver
 from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.checks.datastores import locks
 from engine.checks.datastores.read.access import StoreError, locate
-from engine.checks.datastores.read.postgres_connection import PostgresConnection
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.types import StopQuery
+from engine.integrations.postgres.read.connection import PostgresConnection
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import (
     AS_OWNER,

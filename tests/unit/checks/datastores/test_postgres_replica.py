@@ -12,9 +12,9 @@ import pytest
 from engine.checks.collector import CheckContext
 from engine.checks.datastores.read.access import locate
 from engine.checks.datastores.read.accounts import is_replica
-from engine.checks.datastores.read.postgres_standby import primary_address
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.model import CheckReport, FindingSeverity
+from engine.integrations.postgres.read.standby import primary_address
 from engine.summary.failover import orphaned_replicas
 from tests.unit.checks.datastores.servers import (
     AS_OWNER,

@@ -7,12 +7,12 @@ from contextlib import suppress
 import pytest
 
 from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
-from engine.checks.datastores.read.mysql_connection import MysqlConnection
-from engine.checks.datastores.read.postgres_connection import PostgresConnection
-from engine.checks.datastores.read.redis_connection import RedisConnection
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.host import sockets
 from engine.host.sockets import Endpoint, open_socket
+from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.integrations.redis.read.connection import RedisConnection
 
 LIMIT = 1 << 20
 

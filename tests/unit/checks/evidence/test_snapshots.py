@@ -39,9 +39,9 @@ from engine.checks.model import CheckedObject, CheckFinding, CheckReport, Findin
 from engine.consensus.bus.memory import MemoryBus
 from engine.core.clock import SystemClock
 from engine.core.types import EvidenceSaved, Operation
-from engine.server import evidence_recorder
-from engine.server.evidence_intake import EvidenceIntake
-from engine.server.evidence_recorder import EvidenceRecorder, MachineView
+from engine.server.delivery import evidence_recorder
+from engine.server.delivery.evidence_intake import EvidenceIntake
+from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from tests.cluster_harness import ACTUATOR, CHECKOUT, ClusterHarness, restart
 
 SECRET = "correct-horse-battery"

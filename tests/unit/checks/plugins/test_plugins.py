@@ -21,8 +21,8 @@ from engine.checks.settings import ChecksConfig
 from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.procfs.read import read_process_state
 from engine.host.local import HOST
+from engine.host.procfs import read_process_state
 from engine.telemetry.log_redaction import redact_example
 from tests.until import until
 

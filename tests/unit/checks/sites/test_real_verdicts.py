@@ -20,7 +20,7 @@ from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import TrafficConfig
-from engine.server.machine_walks import run_walks
+from engine.server.walks.machine_walks import run_walks
 from engine.walk.model import WalkedService
 from tests.unit.checks.sites.test_page_shapes import INSTALLER, NOTICE, REDESIGN, page
 from tests.unit.topology.test_real_proxies import wait_until

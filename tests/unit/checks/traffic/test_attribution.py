@@ -14,9 +14,9 @@ from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.streams import AccessLogStream
 from engine.checks.traffic.upstreams import Upstream
 from engine.checks.traffic_readings import UNPROBED_ROUTES
+from engine.integrations.nginx.configuration import COMBINED
 from engine.topology.model import Listener, Route, Service, Site, SystemMap
 from engine.topology.proxy.model import AccessLog, Address, ProxyConfig, RouteKind, VirtualHost
-from engine.topology.proxy.nginx import COMBINED
 from tests.unit.checks.traffic.test_sites_and_times import NOW_S, critical, replayed, requests
 
 LINE = '10.0.0.1 - - [15/Jan/2027:08:00:00 +0000] "GET / HTTP/1.1" 200 1 "-" "curl"'

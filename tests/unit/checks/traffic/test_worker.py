@@ -18,7 +18,7 @@ from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 from engine.host import confined
-from engine.server.access_log_taps import JournalTap
+from engine.server.checks.access_log_taps import JournalTap
 from engine.topology.proxy.model import AccessLog, ProxyConfig, VirtualHost
 from tests.unit.host.test_confined import PATIENT_S, needs_confinement
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from engine.remediation.orchestrators.discovered import ExposedAddress, ExposureKind
-from engine.remediation.orchestrators.kubernetes.inventory import services
-from engine.remediation.orchestrators.kubernetes.settings import texts_in
+from engine.integrations.kubernetes.inventory import services
+from engine.integrations.kubernetes.settings import texts_in
+from engine.platforms.discovered import ExposedAddress, ExposureKind
 from tests.unit.remediation.orchestrators.test_cluster_discovery import (
     CONTEXT,
     called,

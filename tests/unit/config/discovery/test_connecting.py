@@ -26,7 +26,7 @@ from engine.config.discovery.settings_text import (
 from engine.config.discovery.sockets import read
 from engine.config.discovery.table import calls_lines, table_lines
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,

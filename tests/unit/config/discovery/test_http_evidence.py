@@ -9,7 +9,7 @@ from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of
 from engine.config.discovery.http_evidence import ServiceTexts, may_request, with_known_http
 from engine.core.redacted_fields import redact_fields
-from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.platforms.discovered import DiscoveredService
 from engine.telemetry.adapters.health_probe import probe
 from engine.topology.model import Route, Site
 from engine.topology.proxy.audience import Audience

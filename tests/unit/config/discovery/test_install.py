@@ -27,8 +27,8 @@ from engine.consensus.cluster.policy import read_rules
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
+from engine.platforms.discovered import DiscoveredService
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Kubernetes
 from engine.stream.hub import Hub
 from engine.stream.wire import CommandReply, SignedCommand

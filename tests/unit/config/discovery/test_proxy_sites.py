@@ -17,13 +17,13 @@ from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.proxy_settings import ProxyProcess, read_proxy_settings
 from engine.config.discovery.scan import ScanResult
 from engine.config.discovery.settings_text import new_settings_text
-from engine.remediation.orchestrators.discovered import (
+from engine.integrations.docker import inventory
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
 )
-from engine.remediation.orchestrators.docker import inventory
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from engine.config.discovery.calls import infer_calls
-from engine.remediation.orchestrators.discovered import CallEvidence, DiscoveredService
-from engine.remediation.orchestrators.docker import inventory as from_docker
-from engine.remediation.orchestrators.kubernetes import inventory as from_kubernetes
-from engine.remediation.orchestrators.supervisord import inventory as from_supervisord
-from engine.remediation.orchestrators.systemd import inventory as from_systemd
+from engine.integrations.docker import inventory as from_docker
+from engine.integrations.kubernetes import inventory as from_kubernetes
+from engine.integrations.supervisord import inventory as from_supervisord
+from engine.integrations.systemd import inventory as from_systemd
+from engine.platforms.discovered import CallEvidence, DiscoveredService
 
 RECORDED = Path(__file__).parent / "recorded"
 PASSWORD = "hunter2-Tr0ub4dor"

@@ -21,7 +21,7 @@ from engine.config.discovery.settings_files import certificates_in
 from engine.config.discovery.settings_text import new_settings_text
 from engine.config.discovery.sockets import Socket, outgoing
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredEntryPoint,

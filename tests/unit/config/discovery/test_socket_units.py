@@ -1,6 +1,6 @@
 import pytest
 
-from engine.remediation.orchestrators.systemd.inventory import services
+from engine.integrations.systemd.inventory import services
 
 
 @pytest.mark.parametrize(

@@ -10,14 +10,14 @@ import pytest
 
 import main
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovery_options import KubeContext
-from engine.remediation.orchestrators.docker.find import (
+from engine.integrations.docker.find import (
     discover_containers,
     docker_address,
     docker_host,
 )
-from engine.remediation.orchestrators.kubernetes.find import discover_workloads, kubernetes_context
-from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.integrations.kubernetes.find import discover_workloads, kubernetes_context
+from engine.platforms.discovery_options import KubeContext
+from engine.platforms.tool_query import ToolQueryError, query_tool
 from tests.unit.config.discovery.test_readers import CONFIG, PASSWORD, RECORDED, _workload
 
 INSPECTED = RECORDED / "docker_inspect.json"

@@ -2,7 +2,6 @@
 
 import pytest
 
-from engine.core.procfs.read import MAX_HOST_STAT_BYTES
 from engine.core.procfs.stat import (
     CpuTimes,
     ProcessStat,
@@ -11,6 +10,7 @@ from engine.core.procfs.stat import (
     parse_process_stat,
     parse_process_state,
 )
+from engine.host.procfs import MAX_HOST_STAT_BYTES
 from tests.parser_limits import assert_held_at_its_limit
 
 HOST_STAT = (

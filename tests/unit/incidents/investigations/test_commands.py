@@ -33,7 +33,7 @@ from engine.incidents.proposals.client import (
     client_key_file,
 )
 from engine.llm.investigation.record import InvestigationStatus
-from engine.server.investigation_queue import run_in_process
+from engine.server.views.investigation_queue import run_in_process
 from engine.stream.remote_queries import remote_query_error
 from tests.tool_model_server import Call, Seen, ToolModelServer, tool_model_server
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger

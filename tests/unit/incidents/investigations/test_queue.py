@@ -21,8 +21,8 @@ from engine.llm.investigation.record import (
     InvestigationStep,
 )
 from engine.llm.settings import InvestigationConfig, LlmConfig, write_worker_config
-from engine.server import investigation_queue
-from engine.server.investigation_queue import InvestigationQueue
+from engine.server.views import investigation_queue
+from engine.server.views.investigation_queue import InvestigationQueue
 from engine.stream.state import ScreenState
 from tests.unit.notify.test_web_interface import get, sign_in
 from tests.unit.notify.web_harness import (

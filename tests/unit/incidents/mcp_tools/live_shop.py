@@ -10,9 +10,9 @@ from engine.config.loader import settings_of
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.llm.toolbox import Toolbox
-from engine.server.diagnostic_socket import serve_diagnostic_socket
-from engine.server.evidence_recorder import EvidenceRecorder, MachineView
-from engine.server.live_diagnostics import LiveDiagnostics
+from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
+from engine.server.diagnostics.diagnostic_socket import serve_diagnostic_socket
+from engine.server.diagnostics.live_diagnostics import LiveDiagnostics
 from engine.stream.hub import open_hub
 from engine.stream.queries import DiagnosticQuery, Diagnostics
 from engine.telemetry.log_examples import RecentExamples

@@ -18,7 +18,7 @@ from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.core.paths import DataPaths
 from engine.incidents.diagnostics.wording import clock_time
-from engine.server.check_socket import serve_check_socket
+from engine.server.delivery.check_socket import serve_check_socket
 from engine.telemetry.log_examples import RecentExamples
 from tests.unit.checks.test_runner import Scripted, finding, scheduler_of, until
 from tests.unit.incidents.mcp_tools.live_shop import live_tools

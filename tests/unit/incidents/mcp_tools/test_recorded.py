@@ -12,8 +12,8 @@ from engine.assistant.mcp_tools.state_text import change_lines
 from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.core.paths import DataPaths
 from engine.incidents.diagnostics.wording import series
+from engine.integrations.kubernetes.object_text import KINDS
 from engine.llm.toolbox import Toolbox
-from engine.remediation.orchestrators.kubernetes.object_text import KINDS
 from engine.stream.queries import ChangeDetails, Diagnostics
 from engine.stream.state import ChangeRow
 from tests.unit.incidents.mcp_tools.recorded_shop import (

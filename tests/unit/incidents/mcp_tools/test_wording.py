@@ -12,7 +12,7 @@ from engine.core.types import Figure
 from engine.incidents.diagnostics.log_patterns import LogPatterns
 from engine.incidents.diagnostics.machine import describe_status
 from engine.incidents.diagnostics.period import Period
-from engine.server.screen_data import _configured
+from engine.server.views.screen_data import _configured
 from engine.stream.queries import LogPatternsQuery
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, TrendRow
 from engine.telemetry.buffer import BufferedSecond

@@ -19,7 +19,7 @@ from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.situation import troubles
-from engine.server.commit_lookup import CommitLookup
+from engine.server.views.commit_lookup import CommitLookup
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import CommitRange
 from tests.cluster_harness import AGENTS, CHECKOUT, PAYMENTS, ClusterHarness

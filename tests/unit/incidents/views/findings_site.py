@@ -6,7 +6,7 @@ from engine.checks.model import CheckedObject
 from engine.checks.registry import CHECKS
 from engine.incidents.views.situation import troubles
 from engine.notify.engine_status import OpenProblem
-from engine.server.finding_texts import FindingTexts
+from engine.server.views.finding_texts import FindingTexts
 from engine.summary.impact import ImpactTracker
 from engine.telemetry.samples import ChecksObservation, Observation
 from tests.unit.agents.checked_site import DB, Site

@@ -7,7 +7,7 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.incidents.views.situation import troubles
 from engine.incidents.views.summaries import closed_incident_summary
 from engine.notify.engine_status import OpenProblem, StatedCause
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.formatting import describe_problem
 from engine.summary.impact import ImpactTracker

@@ -24,12 +24,12 @@ from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 from engine.consensus.cluster.generic_actions import block_action
 from engine.core.clock import SystemClock
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions import block_client
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.block_client import MAX_BLOCKS_PER_HOUR, BlockClientHandler
 from engine.remediation.actions.firewall import Firewall, Iptables, Nftables
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.tools import ActionRefusedError
 
 CLIENT, VISITOR = "203.0.113.77", "203.0.113.78"
 BLOCK = ClientBlock(proxy="proxy", address=CLIENT, ports=(80, 443))

@@ -21,15 +21,15 @@ from engine.checks.synthetic.read import certificate_files, tls
 from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.core.clock import SystemClock
 from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
+from engine.integrations.supervisord.binding import Supervisord
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.certificates import (
     CertificateAccess,
     FreshReading,
     ReloadServiceHandler,
     RenewCertificateHandler,
 )
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from tests.unit.checks.synthetic.servers import PEM, issue
 
 ROOT, SITE = issue("Root", 3_000, 3_650), "shop.example.org"

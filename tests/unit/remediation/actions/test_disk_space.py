@@ -23,9 +23,9 @@ from engine.checks.host.read.expendable import AllowList, CleanupFinder
 from engine.checks.settings import ChecksConfig
 from engine.core.clock import SystemClock
 from engine.core.types import FreeDiskSpace, ObjectRef
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.disk_space import FreeDiskSpaceHandler
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.tools import ActionRefusedError
 
 KIB = 1_024
 TOTAL = 2_048 * KIB

@@ -10,9 +10,9 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.traffic.read.haproxy_runtime import admin_socket, read_servers, send_command
+from engine.integrations.haproxy.runtime import admin_socket, read_servers, send_command
+from engine.platforms.action_context import ActionContext
 from engine.remediation.actions import drain_instance
-from engine.remediation.orchestrators.action_context import ActionContext
 from tests.unit.remediation.actions.test_drain_instance import drain
 
 pytestmark = pytest.mark.skipif(not shutil.which("haproxy"), reason="needs haproxy")

@@ -10,13 +10,13 @@ from engine.consensus.cluster.generic_actions import exhausted_restart
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import OutcomeKind
+from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.restart_exhausted import (
     MAX_RESTARTS_PER_HOUR,
     RestartExhaustedHandler,
 )
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from tests.unit.remediation.actions.test_start_service import CACHE, CONFIG

@@ -15,13 +15,13 @@ from engine.changes.read.files import FileReader
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeKind, Digest, OutcomeKind, RevertChange, ServiceName
+from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore import journal
-from engine.server.executors import RoutingExecutor
+from engine.server.actuator.executors import RoutingExecutor
 from engine.server.nodes.partitioned import SerializedExecutor
 from tests.unit.remediation.restore.trees import commit
 

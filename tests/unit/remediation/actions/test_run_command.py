@@ -23,7 +23,7 @@ from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind, RunCommand, ServiceName
 from engine.remediation.actions.run_command import RunCommandHandler
-from engine.server.executors import open_executor
+from engine.server.actuator.executors import open_executor
 
 WEB = ServiceName("web")
 ALERT = 'alert = "SlowSearch"\nlabels = { tier = "1" }\n'

@@ -9,11 +9,11 @@ from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, ServiceName, StartService
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.supervisord.change import call_supervisord
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.start_service import StartServiceHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.supervisord.change import call_supervisord
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 

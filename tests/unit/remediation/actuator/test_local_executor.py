@@ -22,7 +22,7 @@ from engine.remediation.resources.bindings import CommandBinding, LocalBinding, 
 from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.settling import SettlingPolicy
-from engine.server.executors import RoutingExecutor
+from engine.server.actuator.executors import RoutingExecutor
 from tests.until import until
 
 NAME = ServiceName("legacy")
@@ -205,7 +205,7 @@ def info(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
         assert method == "getAllProcessInfo"
         return [program]
 
-    monkeypatch.setattr("engine.remediation.orchestrators.supervisord.read.call_supervisord", call)
+    monkeypatch.setattr("engine.integrations.supervisord.read.call_supervisord", call)
     return program
 
 

@@ -17,13 +17,13 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
+from engine.platforms.custom_parameters import CustomParameter
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.parameter_executor import ParameterExecutor
-from engine.remediation.orchestrators.custom_parameters import CustomParameter
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding, describe_adjustment
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.server.executors import RoutingExecutor
+from engine.server.actuator.executors import RoutingExecutor
 from tests.until import until
 
 NAME = ServiceName("legacy")

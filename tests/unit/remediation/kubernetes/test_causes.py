@@ -3,8 +3,8 @@
 import json
 from typing import Any
 
-from engine.kubernetes_diagnosis.findings import diagnose_namespace
-from engine.kubernetes_diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from tests.reported_clusters.objects import (
     Thing,
     container,

@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from engine.changes.diffs import masked_diff
 from engine.changes.observer import ChangeOwner
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.remediation.orchestrators.kubernetes.changes import gitops, helm_releases
-from engine.remediation.orchestrators.kubernetes.changes.helm_releases import Contents, Revision
-from engine.remediation.orchestrators.kubernetes.changes.objects import key_of
-from engine.remediation.orchestrators.kubernetes.changes.parts import (
+from engine.integrations.kubernetes.changes import gitops, helm_releases
+from engine.integrations.kubernetes.changes.helm_releases import Contents, Revision
+from engine.integrations.kubernetes.changes.objects import key_of
+from engine.integrations.kubernetes.changes.parts import (
     removed_parts,
     service_parts,
     under_gitops,
 )
-from engine.remediation.orchestrators.kubernetes.owners import (
+from engine.integrations.kubernetes.owners import (
     owner_from_metadata,
     remedy_for_workload,
 )

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import MAX_TEXT
-from engine.kubernetes_diagnosis.findings import diagnose_namespace
-from engine.kubernetes_diagnosis.history import FindingHistory
-from engine.kubernetes_diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.history import FindingHistory
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from tests.reported_clusters.objects import (
     LATER,
     MADE,

@@ -15,8 +15,8 @@ from engine.consensus.cluster.findings import (
     in_current_wording,
     remedy_for_finding,
 )
-from engine.kubernetes_diagnosis.findings import diagnose_namespace
-from engine.kubernetes_diagnosis.objects import MAX_OBJECTS, parse_objects
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.objects import MAX_OBJECTS, parse_objects
 from tests.reported_clusters.objects import (
     LATER,
     claim,

@@ -9,9 +9,9 @@ from engine.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
 from engine.analysis.diagnosis.evidence import EvidenceKind
 from engine.analysis.diagnosis.facts import ServiceFacts, fact_reasons
 from engine.analysis.diagnosis.ranking import rank_suspects
-from engine.kubernetes_diagnosis.findings import diagnose_namespace
-from engine.kubernetes_diagnosis.objects import parse_objects
-from engine.remediation.orchestrators.kubernetes.read import CONTEXT_QUERIES
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.read import CONTEXT_QUERIES
 from tests.reported_clusters.all_reports import JUDGES, SEEN
 from tests.reported_clusters.objects import Report
 

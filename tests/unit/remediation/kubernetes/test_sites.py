@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.model import FindingSeverity
 from engine.checks.sites.collectors import SiteCollector
-from engine.kubernetes_diagnosis.objects import parse_objects
-from engine.kubernetes_diagnosis.sites import namespace_map, with_namespaces
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.diagnosis.sites import namespace_map, with_namespaces
 from engine.topology.health import Availability
 from engine.topology.model import Host, Service, SystemMap
 from engine.topology.proxy.model import Address

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from engine.remediation.orchestrators.discovered import ExposureKind
-from engine.remediation.orchestrators.discovery_options import KubeContext
-from engine.remediation.orchestrators.kubernetes.inventory import services
+from engine.integrations.kubernetes.inventory import services
+from engine.platforms.discovered import ExposureKind
+from engine.platforms.discovery_options import KubeContext
 
 CONTEXT = KubeContext("prod", "shop", "k8s.example.com", "me")
 Thing = dict[str, Any]

@@ -4,8 +4,8 @@ import json
 from typing import Any
 
 from engine.core.types import InstanceId, RestartService, ServiceName
-from engine.remediation.orchestrators.kubernetes.rights import role_for
-from engine.remediation.orchestrators.kubernetes.rollouts import (
+from engine.integrations.kubernetes.rights import role_for
+from engine.integrations.kubernetes.rollouts import (
     Rollout,
     state_from_kubernetes,
     workloads_in,

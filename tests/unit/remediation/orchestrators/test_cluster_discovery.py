@@ -7,14 +7,14 @@ import pytest
 
 from engine.config.discovery.calls import infer_calls
 from engine.core.types import InstanceId, RestartService, ServiceName
-from engine.remediation.orchestrators.discovery_options import KubeContext
-from engine.remediation.orchestrators.kubernetes.inventory import (
+from engine.integrations.kubernetes.inventory import (
     context_of,
     is_system_namespace,
     services,
 )
-from engine.remediation.orchestrators.kubernetes.login import explain_kubectl_error
-from engine.remediation.orchestrators.kubernetes.settings import config_maps_in
+from engine.integrations.kubernetes.login import explain_kubectl_error
+from engine.integrations.kubernetes.settings import config_maps_in
+from engine.platforms.discovery_options import KubeContext
 from engine.remediation.resources.bindings import Kubernetes, describe_action
 from engine.remediation.resources.validation import read_resources
 

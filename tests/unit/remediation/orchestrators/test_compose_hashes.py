@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.docker import releases
-from engine.remediation.orchestrators.docker.hashes import hashes_of
-from engine.remediation.orchestrators.docker.pins import changed_services
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.integrations.docker import releases
+from engine.integrations.docker.hashes import hashes_of
+from engine.integrations.docker.pins import changed_services
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import Compose
 from tests.unit.remediation.resources.test_compose_pins import of_service
 

@@ -17,7 +17,7 @@ from engine.core.types import (
     SetParameter,
 )
 from engine.incidents.views.commands import describe_plan_commands
-from engine.remediation.orchestrators.custom_parameters import (
+from engine.platforms.custom_parameters import (
     CustomParameter,
     parameter_state,
     parse_parameter_output,

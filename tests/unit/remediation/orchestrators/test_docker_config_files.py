@@ -5,12 +5,12 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from engine.changes.read.files import FileReader
-from engine.remediation.orchestrators.docker.config_rules import BindMount, bind_mounts
-from engine.remediation.orchestrators.docker.mounted_files import MountedFiles
-from engine.remediation.orchestrators.docker.parts import parts_of
-from engine.remediation.orchestrators.docker.source_lines import lines_setting
-from engine.remediation.orchestrators.docker.spec import ContainerSpec, Definition
-from engine.remediation.orchestrators.docker.validators import validation_command
+from engine.integrations.docker.config_rules import BindMount, bind_mounts
+from engine.integrations.docker.mounted_files import MountedFiles
+from engine.integrations.docker.parts import parts_of
+from engine.integrations.docker.source_lines import lines_setting
+from engine.integrations.docker.spec import ContainerSpec, Definition
+from engine.integrations.docker.validators import validation_command
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.remediation.orchestrators.docker.state import HealthResult
+from engine.integrations.docker.state import HealthResult
 
 
 @pytest.mark.parametrize(

@@ -18,23 +18,23 @@ from engine.consensus.cluster.findings import OrchestratorFindingKind, remedy_fo
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS, ActionHold
-from engine.core.process.halted import is_halted
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.discovered import kind_of
-from engine.remediation.orchestrators.docker.change import restart
-from engine.remediation.orchestrators.docker.inventory import services
-from engine.remediation.orchestrators.docker.read import ContainerReader
-from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import (
+from engine.host.halted import is_halted
+from engine.integrations.docker.change import restart
+from engine.integrations.docker.inventory import services
+from engine.integrations.docker.read import ContainerReader
+from engine.integrations.docker.replicas import findings
+from engine.integrations.docker.state import (
     PROJECT,
     SERVICE,
     ContainerExit,
     DockerContainer,
 )
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.action_context import ActionContext
+from engine.platforms.discovered import kind_of
+from engine.platforms.observed_state import ObservedState
+from engine.platforms.tools import ActionRefusedError
+from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.resources.bindings import Compose
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader

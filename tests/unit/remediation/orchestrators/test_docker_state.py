@@ -6,9 +6,9 @@ import msgspec
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
-from engine.remediation.orchestrators.docker.change import restart_timeout_s
-from engine.remediation.orchestrators.docker.read import ContainerReader, source
-from engine.remediation.orchestrators.docker.state import (
+from engine.integrations.docker.change import restart_timeout_s
+from engine.integrations.docker.read import ContainerReader, source
+from engine.integrations.docker.state import (
     RELEASE,
     ContainerExit,
     DockerContainer,
@@ -19,8 +19,8 @@ from engine.remediation.orchestrators.docker.state import (
     state_from_docker,
     unix_ms,
 )
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.status_parsing import is_release
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.status_parsing import is_release
 from engine.remediation.resources.bindings import Compose, Docker
 
 ID, IMAGE = "c1ac06db082a" + "0" * 52, "sha256:7018b2cd240c" + "0" * 52

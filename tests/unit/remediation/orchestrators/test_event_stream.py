@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from engine.remediation.orchestrators import event_stream
-from engine.remediation.orchestrators.event_stream import EventStream
+from engine.platforms import event_stream
+from engine.platforms.event_stream import EventStream
 from tests.fast_clock import FastClock
 from tests.until import until
 

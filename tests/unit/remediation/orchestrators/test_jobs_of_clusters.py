@@ -14,10 +14,10 @@ from engine.core.lifecycle import (
     with_orchestrator_report,
 )
 from engine.core.types import InstanceId, RestartService, ServiceChangeKind, ServiceName
-from engine.remediation.orchestrators.kubernetes.jobs import parse_job_states
-from engine.remediation.orchestrators.kubernetes.read import source
-from engine.remediation.orchestrators.kubernetes.rights import role_for
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.integrations.kubernetes.jobs import parse_job_states
+from engine.integrations.kubernetes.read import source
+from engine.integrations.kubernetes.rights import role_for
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import Kubernetes, describe_action, knows_releases
 
 NIGHTLY = Kubernetes("", "shop", "nightly", kind="CronJob")

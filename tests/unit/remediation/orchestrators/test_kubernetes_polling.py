@@ -13,10 +13,10 @@ import structlog
 
 from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.core.lifecycle import OrchestratorPhase
-from engine.remediation.orchestrators.kubernetes import read as kubernetes
-from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.orchestrators.tools import CompletedTool
+from engine.integrations.kubernetes import read as kubernetes
+from engine.integrations.kubernetes.read import WorkloadReader
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.tools import CompletedTool
 from engine.remediation.resources.bindings import Kubernetes
 
 

@@ -7,16 +7,16 @@ import pytest
 
 from engine.core.lifecycle import OrchestratorPhase, Who
 from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
-from engine.kubernetes_diagnosis.state import REVISION, Condition, unix_ms
-from engine.remediation.orchestrators.kubernetes import change
-from engine.remediation.orchestrators.kubernetes.patches import (
+from engine.integrations.kubernetes import change
+from engine.integrations.kubernetes.diagnosis.state import REVISION, Condition, unix_ms
+from engine.integrations.kubernetes.patches import (
     manager_for,
     objection_to,
     patch,
     wanted_template,
 )
-from engine.remediation.orchestrators.kubernetes.releases import RESTARTED, release_of
-from engine.remediation.orchestrators.kubernetes.rollouts import (
+from engine.integrations.kubernetes.releases import RESTARTED, release_of
+from engine.integrations.kubernetes.rollouts import (
     Rollout,
     UnobservedChange,
     find_unobserved_changes,
@@ -24,7 +24,7 @@ from engine.remediation.orchestrators.kubernetes.rollouts import (
     state_from_kubernetes,
     workloads_in,
 )
-from engine.remediation.orchestrators.kubernetes.startup import startup_timeout_ms
+from engine.integrations.kubernetes.startup import startup_timeout_ms
 from engine.remediation.resources.bindings import Kubernetes
 
 BINDING = Kubernetes("prod", "shop", "orders")

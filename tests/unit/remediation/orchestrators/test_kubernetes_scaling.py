@@ -5,15 +5,15 @@ import pytest
 
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
-from engine.kubernetes_diagnosis.state import Deployment, Metadata, Spec
-from engine.remediation.orchestrators.custom_parameters import replicas_parameter
-from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
-from engine.remediation.orchestrators.kubernetes.scaling import (
+from engine.integrations.kubernetes.diagnosis.state import Deployment, Metadata, Spec
+from engine.integrations.kubernetes.rollouts import Rollout
+from engine.integrations.kubernetes.scaling import (
     Autoscaler,
     autoscalers_in,
     objection_to_scaling,
     scaling_patch,
 )
+from engine.platforms.custom_parameters import replicas_parameter
 from engine.remediation.resources.bindings import Kubernetes
 
 ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.core.procfs.read import read_oom_kills
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.oom_kills import OomKillMatcher
+from engine.host.procfs import read_oom_kills
+from engine.platforms.observed_state import ObservedState
+from engine.platforms.oom_kills import OomKillMatcher
 
 UP, DEAD = ObservedState(True, "1"), ObservedState(False, exit="signal 9")
 RESTARTED = ObservedState(True, "2", last_exit="signal 9")

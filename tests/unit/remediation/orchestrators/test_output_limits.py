@@ -13,12 +13,12 @@ from engine.core.io.command_output import (
     output_size_error,
     parse_json_output,
 )
-from engine.kubernetes_diagnosis.objects import parse_objects
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.docker.state import parse_containers
-from engine.remediation.orchestrators.kubernetes.rollouts import rollouts_in
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response
+from engine.integrations.docker.state import parse_containers
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.rollouts import rollouts_in
+from engine.integrations.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response
+from engine.platforms import tools
+from engine.platforms.observed_state import StateUnavailableError
 from tests.parser_limits import assert_held_at_its_limit
 
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.remediation.orchestrators import user_commands
-from engine.remediation.orchestrators.command_safety import objection_to
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.user_commands import (
+from engine.platforms import user_commands
+from engine.platforms.command_safety import objection_to
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.user_commands import (
     MAX_OUTPUT_BYTES,
     CommandTimeoutError,
     change,

@@ -12,20 +12,20 @@ import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import InstanceId, RestartService
-from engine.remediation.orchestrators.accounts import user_name
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.pm2.binding import Pm2
-from engine.remediation.orchestrators.pm2.change import change
-from engine.remediation.orchestrators.pm2.find import find_applications
-from engine.remediation.orchestrators.pm2.read import ApplicationReader
-from engine.remediation.orchestrators.pm2.state import (
+from engine.integrations.pm2.binding import Pm2
+from engine.integrations.pm2.change import change
+from engine.integrations.pm2.find import find_applications
+from engine.integrations.pm2.read import ApplicationReader
+from engine.integrations.pm2.state import (
     Pm2Environment,
     Pm2Instance,
     application_state,
     count_restarts,
 )
-from engine.remediation.orchestrators.tools import ActionRefusedError
-from engine.server.host_definitions import is_undefined, read_definition
+from engine.platforms.accounts import user_name
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
+from engine.server.discovery.host_definitions import is_undefined, read_definition
 
 USER = user_name(os.geteuid())
 

@@ -7,9 +7,9 @@ from typing import get_args
 
 import pytest
 
-from engine.remediation.orchestrators import registry
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
-from engine.remediation.orchestrators.registry import ORCHESTRATORS, PARTS
+from engine.platforms import registry
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.registry import ORCHESTRATORS, PARTS
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 
 BINDINGS = [it for it in get_args(LocalBinding) if it is not CommandBinding]
@@ -59,7 +59,7 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
     }
     for part, functions in _parts(kind).items():
         for function in functions:
-            module = import_module(f"engine.remediation.orchestrators.{_folder(kind)}.{part}")
+            module = import_module(f"engine.platforms.{_folder(kind)}.{part}")
             has = inspect.signature(getattr(module, function))
             wanted = inspect.signature(getattr(protocols[part], function))
             # Further parameters must be optional, because the registry does not pass them.

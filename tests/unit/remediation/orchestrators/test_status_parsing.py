@@ -3,8 +3,8 @@
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase, Who
-from engine.remediation.orchestrators.observed_state import StateUnavailableError
-from engine.remediation.orchestrators.status_parsing import (
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.status_parsing import (
     logged_signal,
     pid_in,
     previous_exit,

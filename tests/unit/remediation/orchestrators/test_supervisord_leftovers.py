@@ -3,13 +3,13 @@
 import os
 import socket
 
-from engine.remediation.orchestrators.action_context import PastInstance
-from engine.remediation.orchestrators.supervisord.leftovers import (
+from engine.integrations.supervisord.leftovers import (
     LocalProcess,
     _describe_leftovers,
     _prune_instances,
     find_leftovers,
 )
+from engine.platforms.action_context import PastInstance
 
 ENDED = PastInstance(pid=100, seen_ms=5_000)
 WORKER, CHILD = LocalProcess(101, 100, 1_000), LocalProcess(102, 100, 9_000)

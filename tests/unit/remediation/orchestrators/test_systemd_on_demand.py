@@ -3,8 +3,8 @@
 import pytest
 
 from engine.core.lifecycle import NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.systemd.state import state_from_systemd
+from engine.integrations.systemd.state import state_from_systemd
+from engine.platforms.observed_state import ObservedState
 
 EXITED = {
     "Type": "notify",

@@ -6,10 +6,10 @@ import json
 import pytest
 
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.systemd.binding import Systemd
-from engine.remediation.orchestrators.systemd.read import UnitReader
-from engine.remediation.orchestrators.systemd.state import FAILED_MESSAGE_ID
+from engine.integrations.systemd.binding import Systemd
+from engine.integrations.systemd.read import UnitReader
+from engine.integrations.systemd.state import FAILED_MESSAGE_ID
+from engine.platforms import tools
 
 LIMIT = {"INVOCATION_ID": "a", "MESSAGE": "api: Service reached runtime time limit. Stopping."}
 HUNG = {"INVOCATION_ID": "b", "MESSAGE": "api: start operation timed out. Terminating."}

@@ -3,8 +3,7 @@
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.orchestrators.systemd.state import (
+from engine.integrations.systemd.state import (
     DEACTIVATED_MESSAGE_ID,
     STOPPING_MESSAGE_ID,
     ended_by_itself,
@@ -12,6 +11,7 @@ from engine.remediation.orchestrators.systemd.state import (
     state_from_systemd,
     units_in,
 )
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 BOOTED_MS = 1_000_000
 RUNS = """MainPID=106

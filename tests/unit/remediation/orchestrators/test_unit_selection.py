@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.remediation.orchestrators.discovered import SocketUse
-from engine.remediation.orchestrators.systemd import selection
-from engine.remediation.orchestrators.systemd.binding import Systemd
-from engine.remediation.orchestrators.systemd.inventory import select_units
-from engine.remediation.orchestrators.systemd.packages import package_of
-from engine.remediation.orchestrators.systemd.selection import Package, UnitFacts
+from engine.integrations.systemd import selection
+from engine.integrations.systemd.binding import Systemd
+from engine.integrations.systemd.inventory import select_units
+from engine.integrations.systemd.packages import package_of
+from engine.integrations.systemd.selection import Package, UnitFacts
+from engine.platforms.discovered import SocketUse
 
 TCP, NONE = SocketUse(ports=(25,)), SocketUse()
 APP, TOOL = Package("a", "mail", "optional"), Package("t", "admin", "optional")

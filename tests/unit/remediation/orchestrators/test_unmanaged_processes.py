@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 from engine.config.discovery.capabilities import binding_of, supported_actions
 from engine.config.discovery.settings_text import services_text
-from engine.remediation.orchestrators.process import find
-from engine.remediation.orchestrators.process.read import ProcessReader
+from engine.integrations.process import find
+from engine.integrations.process.read import ProcessReader
 
 SERVER = "s = socket.create_server(('127.0.0.1', int(sys.argv[1])))"
 STORE = f"open('/proc/self/comm', 'w').write('redis-server'); {SERVER}"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.kubernetes_diagnosis.value_parsing import (
+from engine.integrations.kubernetes.diagnosis.value_parsing import (
     has_valid_syntax,
     parse_quantity,
 )

@@ -11,7 +11,7 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import (
     Binding,
     CommandBinding,

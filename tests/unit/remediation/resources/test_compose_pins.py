@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.remediation.orchestrators.docker.pins import (
+from engine.integrations.docker.pins import (
     ComposeServiceDefinition,
     Project,
     changed_services,
@@ -14,7 +14,7 @@ from engine.remediation.orchestrators.docker.pins import (
     pin_to,
     pins_of,
 )
-from engine.remediation.orchestrators.docker.state import (
+from engine.integrations.docker.state import (
     PROJECT,
     RELEASE,
     SERVICE,

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from engine.core.lifecycle import OrchestratorPhase, Who
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,
     track_crash_loop,

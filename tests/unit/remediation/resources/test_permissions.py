@@ -4,7 +4,7 @@ from pathlib import Path
 
 import yaml
 
-from engine.remediation.orchestrators.kubernetes.rights import role_for
+from engine.integrations.kubernetes.rights import role_for
 from engine.remediation.resources.bindings import (
     Binding,
     Compose,

@@ -15,7 +15,7 @@ from engine.core.lifecycle import (
     with_healthy_response,
     with_orchestrator_report,
 )
-from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.platforms.observed_state import ObservedState
 
 T = 1_000_000
 UP = ObservedState(True, "1", 1, T, "1.0")

@@ -9,10 +9,10 @@ import pytest
 
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.host.users import ACL_ATTRIBUTE, User
+from engine.integrations.supervisord.binding import Supervisord
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.reloading import Reload
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import passes_test, validate
 from tests.unit.changes.test_host_observer import Machine

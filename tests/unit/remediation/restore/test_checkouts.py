@@ -15,8 +15,8 @@ from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.restored_secrets import restored_secrets
 from engine.changes.undo_risks import undo_risks
 from engine.host.users import User
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.plan import UndoPlan
 from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from engine.changes.read.files import FileReader
 from engine.core.types import ChangeKind
-from engine.remediation.orchestrators.restorer import PartChange
-from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.platforms.restorer import PartChange
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.journal import (

@@ -20,9 +20,9 @@ from engine.server.data_dir.contents import (
     usage_by_kind,
 )
 from engine.server.data_dir.disk_space import DiskCapacity, describe_low_disk, low_space_threshold
+from engine.server.data_dir.housekeeping import Housekeeping
 from engine.server.data_dir.logs import rotate_logs
 from engine.server.data_dir.snapshot import files_below
-from engine.server.housekeeping import Housekeeping
 from tests.fleet.stored import FORMATS, unpacked
 
 Usage = namedtuple("Usage", "total used free")
@@ -160,7 +160,7 @@ def test_the_ui_shows_the_low_disk_its_largest_file_and_the_fix(
     run: DataPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     usage = Usage(100 * GIB, 99 * GIB, GIB)
-    monkeypatch.setattr("engine.server.housekeeping.shutil.disk_usage", lambda _: usage)
+    monkeypatch.setattr("engine.server.data_dir.housekeeping.shutil.disk_usage", lambda _: usage)
     keeping = Housekeeping(run.root)
 
     keeping.look()

@@ -23,12 +23,12 @@ from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, Operation, Submission
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.agent_replacement import AgentReplacementManager
-from engine.server.first_operator import FirstOperator
+from engine.server.agent.agent_replacement import AgentReplacementManager
 from engine.server.nodes.enrolment import Enrolment, awaited_key
 from engine.server.nodes.join_token_text import is_token, read_token
 from engine.server.nodes.membership import NodeCredentials
-from engine.server.operator_commands import OperatorCommandRouter
+from engine.server.operators.first_operator import FirstOperator
+from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream import commands
 from engine.stream.hub import open_hub
 from engine.stream.invitation import read_invitation

@@ -13,8 +13,8 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AuthorId, Digest
-from engine.server.diagnostic_socket import MachineReader
-from engine.server.evidence_recorder import EvidenceRecorder
+from engine.server.delivery.evidence_recorder import EvidenceRecorder
+from engine.server.diagnostics.diagnostic_socket import MachineReader
 from engine.server.nodes import query_protocol as protocol
 from engine.server.nodes import query_relay
 from engine.server.nodes.query_responder import QueryResponder

@@ -3,7 +3,7 @@
 from engine.cli.join_steps import _with_unique_names
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.scan import ScanResult
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,

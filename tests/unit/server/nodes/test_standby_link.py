@@ -18,7 +18,7 @@ from engine.server.nodes import standby
 from engine.server.nodes.join_protocol import StandbyReport
 from engine.server.nodes.standby import StandbyRole
 from engine.server.nodes.standby_registry import StandbyRegistry
-from engine.server.notifier_process import write_notifier_config
+from engine.server.notifier.notifier_process import write_notifier_config
 from tests.unit.server.nodes.instance import Instance
 from tests.until import until
 

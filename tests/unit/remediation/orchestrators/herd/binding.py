@@ -4,7 +4,7 @@ import shlex
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding
 
 __all__ = ["Herd"]
 

@@ -1,9 +1,9 @@
 """Restarts of herd services."""
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import ActionContext
-from engine.remediation.orchestrators.herd.binding import Herd
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.herd.binding import Herd
 
 __all__ = ["change"]
 

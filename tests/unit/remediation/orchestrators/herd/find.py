@@ -3,13 +3,13 @@
 import json
 from collections.abc import Awaitable, Callable
 
-from engine.remediation.orchestrators.discovered import (
+from engine.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
     pluralize,
 )
-from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
-from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.platforms.discovery_options import DiscoveryOptions
+from engine.platforms.tool_query import ToolQueryError, query_tool
 
 __all__ = ["questions"]
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from engine.remediation.orchestrators.herd.binding import Herd
+from engine.platforms.herd.binding import Herd
 
 __all__ = ["follow"]
 

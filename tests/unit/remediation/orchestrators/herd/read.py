@@ -3,9 +3,9 @@
 import json
 import shlex
 
-from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.herd.binding import Herd
-from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.platforms import tools
+from engine.platforms.herd.binding import Herd
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 __all__ = ["look"]
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
-from engine.remediation.orchestrators.herd.binding import Herd
-from engine.remediation.orchestrators.permission import RequiredPermission
+from engine.platforms.herd.binding import Herd
+from engine.platforms.permission import RequiredPermission
 
 __all__ = ["rights"]
 

@@ -1,0 +1,1 @@
+"""One directory for each technology. ``engine.core.integrations`` finds them and their parts."""

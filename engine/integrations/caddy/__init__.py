@@ -1,0 +1,5 @@
+"""The Caddy web server."""
+
+from engine.core.integrations import Integration, Role
+
+INTEGRATION = Integration(title="Caddy", role=Role.PROXY, programs=r"caddy(?:_linux.*)?")

@@ -1,0 +1,87 @@
+"""The binding of a service to user-defined commands. No I/O."""
+
+import shlex
+from typing import ClassVar
+
+import msgspec
+
+from engine.core.types import Action, RestartService
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.custom_parameters import Argv, Seconds, check_commands
+
+__all__ = ["RELEASE_PLACEHOLDER", "CommandBinding", "CommandTimeouts"]
+
+RELEASE_PLACEHOLDER = "{release}"
+"""The placeholder for the target release in ``roll_back``."""
+
+
+class CommandTimeouts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The timeout of each command in seconds, after which it is killed."""
+
+    status: Seconds = 5.0
+    """The timeout of the ``status`` command, in seconds."""
+    restart: Seconds = 60.0
+    """The timeout of the ``restart`` command, in seconds."""
+    roll_back: Seconds = 60.0
+    """The timeout of the ``roll_back`` command, in seconds."""
+
+
+class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="command"):
+    """A service managed by user-defined commands. Each is an argument list and runs without a shell."""
+
+    keeps_log: ClassVar[bool] = False
+    status: Argv
+    """The command that exits with 0 if the service is running, and with 1 to 3 if not.
+
+    Its output must identify the running process.
+    """
+    restart: Argv
+    """The command that restarts the service."""
+    roll_back: tuple[str, ...] = ()
+    """The command that rolls the service back. ``{release}`` in the command is replaced by the release to deploy."""
+    within_s: CommandTimeouts | Seconds = CommandTimeouts()
+    """Command timeouts. A single number applies to ``restart`` and ``roll_back``."""
+
+    def __post_init__(self) -> None:
+        """Validate the commands as far as possible without reading any file."""
+        check_commands(self.commands)
+        if self.roll_back and not any(RELEASE_PLACEHOLDER in word for word in self.roll_back[1:]):
+            raise ValueError(
+                f'roll_back must contain the placeholder "{RELEASE_PLACEHOLDER}" for '
+                "the target release"
+            )
+
+    @property
+    def commands(self) -> dict[str, tuple[str, ...]]:
+        """The ``status``, ``restart`` and ``roll_back`` commands, by name."""
+        return {"status": self.status, "restart": self.restart, "roll_back": self.roll_back}
+
+    @property
+    def limits(self) -> CommandTimeouts:
+        """The timeout of each command."""
+        if isinstance(self.within_s, CommandTimeouts):
+            return self.within_s
+        return CommandTimeouts(restart=self.within_s, roll_back=self.within_s)
+
+    def argv_for(self, action: Action) -> tuple[str, ...]:
+        """Return the command for ``action``, or an empty tuple if there is none."""
+        if isinstance(action, RestartService):
+            return self.restart
+        return tuple(
+            word.replace(RELEASE_PLACEHOLDER, action.to_release) for word in self.roll_back
+        )
+
+    @property
+    def identity(self) -> str:
+        """The commands as JSON. Changing them invalidates approvals of the previous commands."""
+        return msgspec.json.encode(self.commands).decode()
+
+    @property
+    def knows_releases(self) -> bool:
+        """Whether a ``roll_back`` command is configured."""
+        return bool(self.roll_back)
+
+    def line_for(self, action: Action) -> str:
+        """Return the user-defined command for ``action`` as a shell line."""
+        argv = self.argv_for(action)
+        return shlex.join(argv) if argv else "nothing: no roll_back command is set"

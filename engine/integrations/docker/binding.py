@@ -1,0 +1,82 @@
+"""Bindings of a service to a Docker container or a Compose service. No I/O."""
+
+import re
+import shlex
+from typing import ClassVar
+
+from engine.core.types import Action, RestartService, SetParameter
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.names import MaxReplicas, check_name
+
+__all__ = ["Compose", "Docker"]
+
+_CONTAINER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
+_PROJECT = re.compile(r"[a-z0-9][a-z0-9_-]{0,254}")
+
+
+class _ContainerBinding(OrchestratorBinding, frozen=True):
+    """Base class for Docker and Compose bindings, whose state is read in one query."""
+
+    may_be_far: ClassVar[bool] = True
+
+    @property
+    def read_with(self) -> str:
+        """The key that groups services into one status query. All Docker containers share one key."""
+        return "docker"
+
+
+class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="docker"):
+    """A Docker container, or a Podman container that is managed through the ``docker`` tool."""
+
+    container: str
+    """The container's name."""
+
+    def __post_init__(self) -> None:
+        """Validate the container name."""
+        check_name("container", self.container, _CONTAINER, "orders")
+
+    def line_for(self, action: Action) -> str:
+        """Return the ``docker`` command for ``action``."""
+        if isinstance(action, RestartService):
+            return f"docker restart {self.container}"
+        return 'nothing: a plain Docker container cannot be rolled back; use type = "compose"'
+
+
+class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):
+    """A service of a Compose project."""
+
+    project: str
+    """The project name, as shown by ``docker compose ls``."""
+    service: str
+    """The service name in the Compose file."""
+    most_replicas: MaxReplicas = 0
+    """The maximum number of replicas under overload. 0 disables scaling."""
+
+    def __post_init__(self) -> None:
+        """Validate the project and service names."""
+        check_name("project", self.project, _PROJECT, "shop")
+        check_name("service", self.service, _CONTAINER, "orders")
+
+    @property
+    def knows_releases(self) -> bool:
+        """Always True: a rollback uses an earlier image that is still on the host."""
+        return True
+
+    @property
+    def most_runs(self) -> int:
+        """The maximum number of containers."""
+        return self.most_replicas
+
+    def line_for(self, action: Action) -> str:
+        """Return the ``docker compose`` command for ``action``."""
+        if isinstance(action, RestartService):
+            # Restarting a dependent service needs its own approval.
+            return f"docker compose -p {self.project} restart --no-deps {self.service}"
+        release = shlex.quote(action.to_release)
+        up = f"docker compose -p {self.project} up -d --no-deps {self.service}"
+        return f"{up} with its image pinned to {release}"
+
+    def scale_line(self, action: SetParameter) -> str:
+        """Return the ``docker compose`` command that scales without recreating running containers."""
+        scale = f"--scale {self.service}={shlex.quote(action.new)} {self.service}"
+        return f"docker compose -p {self.project} up -d --no-recreate {scale}"

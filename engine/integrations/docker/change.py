@@ -1,0 +1,122 @@
+"""Restart, rollback and scaling of Docker containers and Compose services with ``docker``."""
+
+import time
+from collections.abc import Sequence
+
+from engine.core.lifecycle import ActionHold
+from engine.core.types import Action, RestartService
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.docker.read import (
+    containers_of,
+    is_container_halted,
+    running_containers,
+)
+from engine.integrations.docker.releases import release, replicas, scale
+from engine.integrations.docker.replicas import current
+from engine.integrations.docker.state import (
+    DRAINED_SUFFIX,
+    DockerContainer,
+    sharing_network,
+)
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
+
+__all__ = ["change", "replicas", "restart", "scale"]
+
+MIN_RESTART_TIMEOUT_S = 120.0
+TO_STOP_S, TO_START_S = 10, 5
+"""Time to stop and to start each container. They restart in sequence, and a container may have a longer stop timeout."""
+
+
+async def change(binding: Docker | Compose, action: Action, effect: ActionContext) -> str:
+    """Execute ``action``. Return the failure reason, or an empty string on success.
+
+    Raises:
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: Docker does not respond.
+    """
+    if isinstance(action, RestartService):
+        return await restart(binding, effect)
+    if isinstance(binding, Docker):
+        raise ActionRefusedError("a plain Docker container cannot be rolled back")
+    return await release(binding, action.to_release, effect)
+
+
+async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
+    """Restart the service's containers. Return the failure reason, or an empty string.
+
+    Raises:
+        ActionRefusedError: The restart was refused and nothing was changed.
+        StateUnavailableError: Docker does not respond.
+    """
+    containers = await containers_of(binding)
+    # "docker restart" ignores depends_on: it would start a container in the middle of a migration.
+    if any(it.is_held_back for it in current(containers, time.time_ns() // 1_000_000)):
+        raise ActionRefusedError(ActionHold.DEPLOYMENT)
+    meant = [it for it in containers if not it.is_held_back]
+    await refuse_shared_network(meant)
+    effect.begin()
+    # Restart by ID, so that a container that was recreated meanwhile is left alone.
+    argv = ("docker", "restart", *(it.id for it in meant))
+    return (await tools.run(argv, restart_timeout_s(meant), effect.begun)).why
+
+
+async def refuse_shared_network(containers: Sequence[DockerContainer]) -> None:
+    """Refuse to stop containers whose network other containers share.
+
+    Raises:
+        ActionRefusedError: Another container would lose its network.
+        StateUnavailableError: Docker does not respond.
+    """
+    running = await running_containers()
+    for container in containers:
+        others = sharing_network(container, running)
+        if others:
+            names = " ".join((container.name.lstrip("/"), *others))
+            why = "other containers share its network and would lose it; restart them together"
+            raise ActionRefusedError(f"{why}: docker restart {names}")
+
+
+async def restart_replica(container: DockerContainer, effect: ActionContext) -> str:
+    """Restart one container. Return the failure reason, or an empty string."""
+    return await _run_in_order([("restart", *_stop_options(container))], container, effect)
+
+
+async def drain_replica(container: DockerContainer, effect: ActionContext) -> str:
+    """Stop one container, which removes it from Docker's DNS, and mark it by its name."""
+    marked = f"{container.replica_name}{DRAINED_SUFFIX}"
+    # The mark comes first, so that an interruption leaves no stopped replica without it.
+    rename = [] if container.name.endswith(DRAINED_SUFFIX) else [("rename", container.id, marked)]
+    return await _run_in_order([*rename, ("stop", *_stop_options(container))], container, effect)
+
+
+async def return_replica(container: DockerContainer, effect: ActionContext) -> str:
+    """Start a drained container, and give it its former name."""
+    steps = [("start", container.id), ("rename", container.id, container.replica_name)]
+    return await _run_in_order(steps, container, effect)
+
+
+def _stop_options(container: DockerContainer) -> tuple[str, ...]:
+    """Return the arguments that stop a container. A halted one cannot shut down, so it gets no time."""
+    return ("-t", "0", container.id) if is_container_halted(container) else (container.id,)
+
+
+async def _run_in_order(
+    commands: Sequence[Sequence[str]], container: DockerContainer, effect: ActionContext
+) -> str:
+    effect.begin()
+    for command in commands:
+        result = await tools.run(
+            ("docker", *command), restart_timeout_s((container,)), effect.begun
+        )
+        if result.code:
+            return result.why
+    return ""
+
+
+def restart_timeout_s(containers: Sequence[DockerContainer]) -> float:
+    """Return the timeout for restarting ``containers`` one after another."""
+    stops_s = (it.config.stop_timeout for it in containers)
+    needs_s = sum((TO_STOP_S if it is None else it) + TO_START_S for it in stops_s)
+    return max(MIN_RESTART_TIMEOUT_S, float(needs_s))

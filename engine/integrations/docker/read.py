@@ -1,0 +1,284 @@
+"""Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
+
+import os
+import pwd
+import time
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from engine.core.lifecycle import ActionHold
+from engine.host.halted import is_halted
+from engine.host.procfs import PROC
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.docker.replicas import (
+    current,
+    deploying,
+    findings,
+    replica_statuses,
+)
+from engine.integrations.docker.spec import Json
+from engine.integrations.docker.state import (
+    ONE_OFF,
+    PROJECT,
+    PS_FORMAT,
+    ContainerExit,
+    DockerContainer,
+    in_project,
+    matching_container_ids,
+    parse_containers,
+    parse_exit_events,
+    revision_of,
+    state_from_docker,
+    unix_ms,
+)
+from engine.platforms import tools
+from engine.platforms.custom_parameters import replicas_parameter
+from engine.platforms.discovered import UNREACHABLE
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.tools import ActionRefusedError
+
+__all__ = [
+    "ContainerReader",
+    "containers_of",
+    "inspect_containers",
+    "inspect_in_full",
+    "is_container_halted",
+    "is_local",
+    "list_containers",
+    "project_containers",
+    "running_containers",
+    "source",
+    "start_line",
+]
+
+EXIT_EVENTS_DELAY_MS = 3_000
+"""Time that Docker may need to emit all events of a container's exit."""
+_PODMAN_EVENTS = ("died", "remove")
+"""Podman's names for the ``die`` and ``destroy`` events."""
+_CHANGES = (
+    *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
+    "health_status",
+    *_PODMAN_EVENTS,
+)
+WATCH = (
+    *("docker", "events", "--filter", "type=container"),
+    *(word for change in _CHANGES for word in ("--filter", f"event={change}")),
+)
+"""A command that prints a line when a container or its health status changes.
+
+Individual health checks, each of which runs a process, are filtered out. The output is not parsed,
+because the format fields differ between versions.
+"""
+
+
+def source(_binding: Docker | Compose) -> tuple["ContainerReader", Sequence[str]]:
+    """Return the reader for all containers and the command that watches for changes."""
+    return ContainerReader(), WATCH
+
+
+class ContainerReader:
+    """Reads the state of all containers of one Docker daemon."""
+
+    def __init__(self) -> None:
+        self._ends: dict[str, tuple[str, ContainerExit]] = {}
+        """For each container, the last process instance that was checked and the exit found then."""
+        self._halted: dict[str, int] = {}
+        """For each container, since when a signal has suspended its processes, in Unix milliseconds."""
+        self._passed: set[str] = set()
+        """The containers that were seen to pass their health check."""
+
+    async def look(
+        self, bindings: Mapping[str, Docker | Compose]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
+        """Return the current state of each service in ``bindings``.
+
+        Raises:
+            StateUnavailableError: Docker does not respond.
+        """
+        listed = await list_containers()
+        ids = {
+            service: matching_container_ids(listed, binding)
+            for service, binding in bindings.items()
+        }
+        wanted = [it for some in ids.values() for it in some]
+        # A deployment concerns the whole project, whichever of its services are asked for.
+        projects = {it.project for it in bindings.values() if isinstance(it, Compose)}
+        others = [it for project in projects for it in in_project(listed, project)]
+        everything = {it.id: it for it in await inspect_containers((*wanted, *others))}
+        found = {it: everything[it] for it in wanted if it in everything}
+        now_ms = time.time_ns() // 1_000_000
+        busy = deploying(everything.values(), now_ms)
+        self._remember(everything, listed, now_ms)
+        self._ends = {name: end for name, end in self._ends.items() if name in found}
+        ends = {it.id: await self._end(it) for it in found.values()}
+        looks: dict[str, ObservedState | StateUnavailableError] = {}
+        for service, binding in bindings.items():
+            containers = current([found[it] for it in ids[service] if it in found], now_ms)
+            if not containers:
+                looks[service] = _not_found_error(binding, listed)
+                continue
+            look = _look(binding, containers, ends)
+            is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
+            looks[service] = msgspec.structs.replace(
+                look,
+                complaints=findings(containers, ends, self._halted, self._passed, now_ms),
+                each_replica=replica_statuses(containers, ends, self._halted, self._passed),
+                hold=ActionHold.DEPLOYMENT if is_busy else look.hold,
+                containers=tuple((it.id, it.state.pid) for it in containers if is_local(it)),
+                revision=revision_of(containers),
+            )
+        return looks
+
+    def _remember(self, seen: Mapping[str, DockerContainer], listed: str, now_ms: int) -> None:
+        """Record which of the inspected containers have passed a health check or are suspended.
+
+        Forget the containers that are no longer in the output of ``docker ps``.
+        """
+        existing = {line.partition("\t")[0] for line in listed.splitlines()}
+        self._passed &= existing
+        self._passed |= {it.id for it in seen.values() if it.has_passed_check}
+        halted = {
+            it.id: self._halted.get(it.id, now_ms)
+            for it in seen.values()
+            if is_container_halted(it)
+        }
+        unseen = existing - seen.keys()
+        self._halted = {name: at for name, at in self._halted.items() if name in unseen} | halted
+
+    async def _end(self, container: DockerContainer) -> ContainerExit:
+        """Return how a container last exited. The result is cached, because Docker soon drops events."""
+        if container.is_held_back or (container.alive and not container.restart_count):
+            return ContainerExit()
+        run = f"{container.state.started_at} {container.alive}"
+        known, end = self._ends.get(container.id, ("", ContainerExit()))
+        if known == run:
+            return end
+        filters = (
+            f"container={container.id}",
+            "event=die",
+            "event=died",
+            "event=oom",
+            "event=stop",
+        )
+        now_s = time.time()
+        # Docker rounds "0s" down to a full second, which may exclude the exit event.
+        span = ("--since", "24h", "--until", f"{now_s:.6f}")
+        said = await tools.tool_stdout(
+            (
+                *("docker", "events", *span, "--format", "{{json .}}"),
+                *(word for one in filters for word in ("--filter", one)),
+            )
+        )
+        end = parse_exit_events(said)
+        ended_ms = unix_ms(container.state.finished_at)
+        if container.alive or now_s * 1_000 - ended_ms > EXIT_EVENTS_DELAY_MS:
+            self._ends[container.id] = (run, end)
+        return end
+
+
+async def containers_of(binding: Docker | Compose) -> list[DockerContainer]:
+    """Return the current containers of ``binding``.
+
+    Raises:
+        ActionRefusedError: There are no such containers.
+        StateUnavailableError: Docker does not respond.
+    """
+    listed = await list_containers()
+    found = await inspect_containers(matching_container_ids(listed, binding))
+    if not found:
+        raise ActionRefusedError(str(_not_found_error(binding, listed)))
+    return found
+
+
+async def project_containers(project: str) -> list[DockerContainer]:
+    """Return all containers of a Compose project, except those from ``compose run``."""
+    labels = (f"label={PROJECT}={project}", f"label={ONE_OFF}=False")
+    filters = (word for label in labels for word in ("--filter", label))
+    ids = await tools.tool_stdout(("docker", "ps", "--all", "--quiet", "--no-trunc", *filters))
+    return await inspect_containers(ids.split())
+
+
+def _look(
+    binding: Docker | Compose,
+    containers: Sequence[DockerContainer],
+    ends: Mapping[str, ContainerExit],
+) -> ObservedState:
+    most = binding.most_replicas if isinstance(binding, Compose) else 0
+    look = state_from_docker(containers, ends, grows=bool(most))
+    return msgspec.structs.replace(look, dials=replicas_parameter(len(containers), most))
+
+
+def is_container_halted(container: DockerContainer) -> bool:
+    """Check whether a signal has stopped a container's processes; False if Docker runs on another host."""
+    return is_local(container) and is_halted(container.state.pid)
+
+
+def is_local(container: DockerContainer) -> bool:
+    """Check whether a container runs on this machine, so that its process ID is valid here."""
+    pid = container.state.pid
+    if not container.alive or not pid:
+        return False
+    try:
+        return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")
+    except OSError:
+        return False
+
+
+async def list_containers() -> str:
+    """Return the output of ``docker ps --all`` in ``PS_FORMAT``."""
+    said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0)
+    if said.code:
+        raise StateUnavailableError(f"docker: {said.why}", _remedy(said.why.lower()))
+    return said.output
+
+
+async def inspect_containers(ids: Iterable[str]) -> list[DockerContainer]:
+    """Inspect the given containers, skipping those that no longer exist."""
+    return parse_containers(await _inspect(ids))
+
+
+async def inspect_in_full(ids: Iterable[str]) -> list[tuple[DockerContainer, Json]]:
+    """Inspect containers, oldest first, and also return their full descriptions, which have secrets."""
+    output = await _inspect(ids)
+    found = zip(parse_containers(output), msgspec.json.decode(output), strict=True)
+    return sorted(found, key=lambda it: (unix_ms(it[0].created), it[0].id))
+
+
+async def running_containers() -> list[DockerContainer]:
+    """Return all running containers of the Docker daemon."""
+    ids = await tools.tool_stdout(("docker", "ps", "--quiet", "--no-trunc"))
+    return await inspect_containers(ids.split())
+
+
+async def _inspect(ids: Iterable[str]) -> str:
+    wanted = tuple(dict.fromkeys(ids))
+    if not wanted:
+        return "[]"
+    said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
+    if said.code and "no such" not in said.errors.lower():
+        raise StateUnavailableError(f"docker: {said.why}", "docker ps")
+    return said.output
+
+
+def start_line(address: str) -> str:
+    """Return the command that starts Docker. Rootless Docker runs under the user's systemd."""
+    return f"{'systemctl --user' if '/run/user/' in address else 'sudo systemctl'} start docker"
+
+
+def _remedy(why: str) -> str:
+    if "permission denied" in why:
+        return f"sudo usermod --append --groups docker {pwd.getpwuid(os.geteuid()).pw_name}"
+    is_down = any(word in why for word in UNREACHABLE)
+    return start_line(why) if is_down else "docker ps"
+
+
+def _not_found_error(binding: Docker | Compose, listed: str) -> StateUnavailableError:
+    if isinstance(binding, Docker):
+        names = ", ".join(line.split("\t")[1] for line in listed.splitlines()[:20])
+        why = (
+            f"Docker has no container {binding.container!r}; its containers are: {names or 'none'}"
+        )
+        return StateUnavailableError(why, "docker ps --all")
+    why = f"no container belongs to service {binding.service!r} of project {binding.project!r}"
+    return StateUnavailableError(why, f"docker compose -p {binding.project} ps --all")

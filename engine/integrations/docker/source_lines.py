@@ -1,0 +1,134 @@
+"""Search of a Compose project's own files for the lines that set a value. No file is changed."""
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
+
+from engine.changes.observer import Part
+from engine.changes.read.files import FileReader
+from engine.integrations.docker.parts import IMAGE, RESTORE_KEY, VARIABLES
+from engine.integrations.docker.pins import (
+    CONFIG_FILES_LABEL,
+    ENV_FILE_LABEL,
+    WORKING_DIR_LABEL,
+)
+
+MAX_FILES, MAX_LINES, MAX_VALUES = 16, 3, 16
+MAX_LINE_CHARS = 2_000
+_ENV_FILES = re.compile(r"env_file:(.*(?:\n\s*-.*){0,16})")
+_WORD = re.compile(r"[\w./-]+")
+_ASSIGNMENT = re.compile(r"""[\s-]*(?:export\s+)?["']?([\w.]+)["']?\s*[=:](.*)""")
+_REFERENCE = re.compile(r"\$\{?(\w+)")
+_SECRETS_DIR = "/run/secrets/"
+_COPIED_SECTIONS = re.compile(r"^(?:secrets|configs):.*(?:\n(?:[ \t#].*)?$)*", re.MULTILINE)
+_INLINE_SOURCE = re.compile(r"\b(?:environment|content):")
+_KEY = re.compile(r"(?<![\w.-])([\w.-]+):")
+_TARGET = re.compile(r"""\btarget:\s*["']?(/[^\s"',}]+)""")
+
+_Line = tuple[str, str]
+"""A position such as ``/srv/shop/.env:1``, and the text at that position."""
+
+
+def project_files(labels: Mapping[str, str], reader: FileReader) -> dict[str, str]:
+    """Return the text of a container's Compose files and of their variable files, by path."""
+    if WORKING_DIR_LABEL not in labels:
+        return {}
+    root = Path(labels[WORKING_DIR_LABEL])
+    named = f"{labels.get(CONFIG_FILES_LABEL, '')},{labels.get(ENV_FILE_LABEL) or '.env'}"
+    names, texts = [it for it in named.split(",") if it], dict[str, str]()
+    for name in names:
+        path = str(root / name)
+        if path in texts or len(texts) >= MAX_FILES:
+            continue
+        try:
+            texts[path] = reader.read(path).text
+        except OSError:
+            continue
+        names += _WORD.findall(" ".join(_ENV_FILES.findall(texts[path])))[:MAX_FILES]
+    return texts
+
+
+def lines_setting(part: Part, other: Part, files: Mapping[str, str]) -> list[str]:
+    """Return the positions of the lines that give ``part`` the values that ``other`` lacks."""
+    lines = [
+        (f"{path}:{number}", line[:MAX_LINE_CHARS])
+        for path, text in files.items()
+        for number, line in enumerate(text.splitlines(), 1)
+        if not line.lstrip().startswith("#")
+    ]
+    before = other.content.decode().splitlines()
+    new = [it for it in part.content.decode().splitlines() if it not in before][:MAX_VALUES]
+    if part.restore[RESTORE_KEY] == IMAGE:
+        name = part.restore["name"]
+        tag = name.rpartition("/")[2].partition(":")[2] or name
+        found = [*_containing(name, lines)] or [*_interpolated("image", tag, lines)]
+    elif part.restore[RESTORE_KEY] == VARIABLES:
+        pairs = (it.partition("=") for it in new)
+        found = [at for name, _, value in pairs for at in _assigning(name, value, lines)]
+    else:
+        words = {it for line in new for it in _WORD.findall(line.partition(": ")[2])}
+        words -= set(_WORD.findall(other.content.decode()))
+        found = [at for it in sorted(words)[:MAX_VALUES] if len(it) > 2 for at in _containing(it, lines)]  # fmt: skip
+    return list(dict.fromkeys(found))[:MAX_LINES]
+
+
+def reminder(replaced: Part, restored: Part, files: Mapping[str, str]) -> str:
+    """Return the sentence that tells the operator what to correct after an undo. It has no values."""
+    where = ", ".join(lines_setting(replaced, restored, files)) or "the Compose files"
+    return f"Correct the {replaced.name} in {where}, or the next `docker compose up` brings the change back"
+
+
+def may_copy_files(files: Mapping[str, str]) -> bool:
+    """Check whether a project's files are unknown, or have a secret or a config that is not a file."""
+    return not files or _INLINE_SOURCE.search(_copied_sections(files)) is not None
+
+
+def _copied_sections(files: Mapping[str, str]) -> str:
+    return "\n".join(it for text in files.values() for it in _COPIED_SECTIONS.findall(text))
+
+
+def copied_files(differences: str, mounted: Collection[str], files: Mapping[str, str]) -> list[str]:
+    """Return the secrets and configs that Compose has copied into a container instead of mounting them.
+
+    Compose copies those that have ``environment`` or ``content`` as their source. ``differences``
+    is the output of ``docker diff``, and ``mounted`` has the paths of the container's mounts.
+    """
+    written = [it[2:] for it in differences.splitlines() if it[:2] in ("A ", "C ")]
+    targets = {f"/{it}" for it in _KEY.findall(_copied_sections(files))}
+    targets |= {it for text in files.values() for it in _TARGET.findall(text)}
+    return [
+        path
+        for path in written
+        if (path.startswith(_SECRETS_DIR) or path in targets)
+        and not any(it == path or it.startswith(f"{path}/") for it in mounted)
+        and not any(it.startswith(f"{path}/") for it in written)
+    ]
+
+
+def _containing(word: str, lines: Sequence[_Line]) -> Iterator[str]:
+    pattern = re.compile(rf"(?<![\w.-]){re.escape(word)}(?![\w.-])")
+    return (at for at, text in lines if pattern.search(text))
+
+
+def _assignments(lines: Sequence[_Line]) -> Iterator[tuple[str, str, str]]:
+    for at, text in lines:
+        if match := _ASSIGNMENT.match(text):
+            yield at, match[1], match[2].partition(" #")[0].strip().strip("\"'")
+
+
+def _assigning(name: str, value: str, lines: Sequence[_Line]) -> list[str]:
+    """Return the lines that assign ``value`` to a variable, directly or through another variable."""
+    direct = re.compile(
+        rf"""(?<![\w.]){re.escape(name)}["']?\s*[=:]\s*["']?{re.escape(value)}(?:$|["'\s,}}\]])"""
+    )
+    return [at for at, text in lines if direct.search(text)] or [*_interpolated(name, value, lines)]
+
+
+def _interpolated(key: str, value: str, lines: Sequence[_Line]) -> Iterator[str]:
+    """Yield the lines that assign a part of ``value`` to a variable that the entry ``key`` uses."""
+    used = {it for _, text in lines if key in text for it in _REFERENCE.findall(text)}
+    return (
+        at
+        for at, name, assigned in _assignments(lines)
+        if name in used and assigned and (assigned in value or assigned.endswith(f":{value}"))
+    )

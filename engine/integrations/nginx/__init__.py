@@ -1,0 +1,5 @@
+"""The nginx and OpenResty web servers."""
+
+from engine.core.integrations import Integration, Role
+
+INTEGRATION = Integration(title="nginx", role=Role.PROXY, programs=r"nginx(?:-debug)?|openresty")

@@ -1,0 +1,1 @@
+"""The I/O code that connects to PostgreSQL and reads its state."""

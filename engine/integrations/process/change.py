@@ -1,0 +1,11 @@
+"""Refusal of every action on a process that no manager owns."""
+
+from engine.core.types import Action
+from engine.integrations.process.binding import MONITORED_ONLY, UnmanagedProcess
+from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
+
+
+async def change(_binding: UnmanagedProcess, _action: Action, _effect: ActionContext) -> str:
+    """Raise ``ActionRefusedError``, because nothing records how to start the process."""
+    raise ActionRefusedError(MONITORED_ONLY)

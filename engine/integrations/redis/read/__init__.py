@@ -1,0 +1,1 @@
+"""The I/O code that connects to Redis and reads its state."""

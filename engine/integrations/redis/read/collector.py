@@ -1,0 +1,95 @@
+"""The collector for Redis and Valkey servers."""
+
+from functools import partial
+from pathlib import Path
+
+from engine.checks.collector import CheckContext, CollectorResult
+from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.checks.datastores.read.base import PacedReading, StoreCollector
+from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.integrations.redis.findings import (
+    REDIS_CHECKS,
+    SLOW_COMMANDS,
+    RedisHistory,
+    RedisInfo,
+    RedisReading,
+    SlowCommand,
+)
+from engine.integrations.redis.read.connection import RedisConnection, client_address
+
+MAX_SLOW_COMMANDS = 128
+"""The default length of the slow log."""
+MAX_LISTED_CLIENTS = 20_000
+"""Above this number of clients, ``CLIENT LIST`` would block the server for too long."""
+
+
+class RedisCollector(StoreCollector[RedisConnection]):
+    """Reads the memory, persistence, role and clients of one Redis server."""
+
+    type = StoreType.REDIS
+    permission = "a Redis user that may run INFO, PING, SLOWLOG GET and CLIENT LIST"
+    checks = tuple(it.id for it in REDIS_CHECKS)
+
+    def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:
+        super().__init__(service, config, credentials_dir)
+        self._history = RedisHistory()
+        self._slow_log = PacedReading[tuple[SlowCommand, ...]]((), 30_000, 5_000)
+        self._clients = PacedReading[tuple[Session, ...]]((), 30_000, 5_000)
+
+    def open(self, access: StoreAccess, login: Login) -> RedisConnection:
+        return RedisConnection(access, login)
+
+    def read(
+        self, connection: RedisConnection, access: StoreAccess, context: CheckContext
+    ) -> CollectorResult:
+        latency = self.latency(connection, access, context)
+        try:
+            info = connection.info()
+        except StoreError as error:
+            if error.code != "BUSY":
+                raise
+            busy = self._history.busy_findings(self.store, context.now_ms, once=context.once)
+            others = [it for it in self.checks if it != SLOW_COMMANDS.id]
+            return CollectorResult(tuple(busy), unavailable=self.unavailable(others, error))
+        clients: tuple[Session, ...] = ()
+        if info.number("maxclients") / 2 <= info.number("connected_clients") <= MAX_LISTED_CLIENTS:
+            clients = self._clients.get(context, partial(_clients, connection, access, context))
+        slow = self._slow_log.get(context, partial(_slow_commands, connection, info, context))
+        reading = RedisReading(info, connection.rejects_writes, slow, clients)
+        findings = self._history.findings(self.store, reading, context.now_ms, once=context.once)
+        return CollectorResult(
+            (*findings, *latency.findings),
+            unavailable=latency.unavailable
+            + self.unavailable([SLOW_COMMANDS.id], self._slow_log.error, self.permission),
+        )
+
+
+def _slow_commands(
+    connection: RedisConnection, info: RedisInfo, context: CheckContext
+) -> tuple[SlowCommand, ...]:
+    now_ms = info.number("server_time_usec") // 1000 or context.now_ms
+    return tuple(
+        SlowCommand(words[0][:32].decode(errors="replace").upper(), us // 1000, now_ms - at * 1000)
+        for _, at, us, words, *_ in connection.call("SLOWLOG", "GET", MAX_SLOW_COMMANDS)
+        if words
+    )
+
+
+def _clients(
+    connection: RedisConnection, access: StoreAccess, context: CheckContext
+) -> tuple[Session, ...]:
+    sessions = [
+        Session(
+            id=int(it.get("id", 0)),
+            application=it.get("name", ""),
+            address=client_address(it)[0],
+            port=client_address(it)[1],
+            is_active=it.get("idle") == "0",
+        )
+        for it in connection.clients()
+    ]
+    return tuple(
+        ClientDirectory(context.services, access.server, access.port).name_sessions(sessions)
+    )

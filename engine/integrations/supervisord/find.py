@@ -1,0 +1,92 @@
+"""Discovery of the programs of every supervisord on this machine."""
+
+import os
+from collections.abc import Awaitable, Callable, Iterator
+from pathlib import Path
+from xmlrpc.client import Fault
+
+from engine.integrations.supervisord import inventory
+from engine.integrations.supervisord.binding import Supervisord
+from engine.platforms.discovered import DiscoveryResult, pluralize
+from engine.platforms.discovery_options import DiscoveryOptions
+from engine.platforms.observed_state import StateUnavailableError
+
+__all__ = ["look", "questions", "sockets"]
+
+DEFAULT_SOCKETS = (
+    "/run/supervisor.sock",
+    "/run/supervisor/supervisor.sock",
+    "/tmp/supervisor.sock",  # noqa: S108
+)
+"""The socket paths that distributions and the example in supervisord's manual use."""
+NAME = "supervisord"
+
+
+def questions(
+    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
+    """Return the discovery queries: one for each supervisord."""
+    asked = where.supervisord or sockets()
+    if not asked:
+        tell(DiscoveryResult(NAME, False, "not running on this machine"))
+    return [look(it) for it in asked]
+
+
+def sockets() -> tuple[str, ...]:
+    """Return the sockets of all visible supervisord processes, and those at the default paths."""
+    found = [path for pid in _processes() for path in _listening_paths(pid)]
+    found += [path for path in DEFAULT_SOCKETS if Path(path).is_socket()]
+    return tuple({os.path.realpath(it): it for it in found}.values())
+
+
+def _processes() -> Iterator[Path]:
+    for folder in Path("/proc").glob("[0-9]*"):
+        try:
+            words = (folder / "cmdline").read_bytes().split(b"\0")[:4]
+        except OSError:
+            continue
+        if any(
+            word.rpartition(b"/")[2] in {b"supervisord", b"supervisor.supervisord"}
+            for word in words
+        ):
+            yield folder
+
+
+def _listening_paths(process: Path) -> Iterator[str]:
+    """Yield the paths of the Unix sockets on which a process listens."""
+    try:
+        held = {os.readlink(it.path) for it in os.scandir(process / "fd")}  # noqa: PTH115
+        table = (process / "net" / "unix").read_text(errors="replace")
+    except OSError:
+        return
+    for line in table.splitlines()[1:]:
+        fields = line.split(maxsplit=7)
+        if len(fields) == 8 and f"socket:[{fields[6]}]" in held and fields[7].startswith("/"):
+            # supervisord binds the socket under a temporary name at startup (see its http.py).
+            path = fields[7].rpartition(".")
+            yield path[0] if path[2].isdigit() else fields[7]
+
+
+async def look(socket: str) -> DiscoveryResult:
+    """Discover the programs of the supervisord at ``socket``."""
+    # aiohttp takes a third of a second to import, so import it only when needed.
+    from engine.integrations.supervisord.client import call_supervisord
+
+    try:
+        programs = await call_supervisord(Supervisord(socket, "all"), "getAllProcessInfo")
+    except StateUnavailableError as error:
+        return DiscoveryResult(NAME, False, str(error), error.mend)
+    except Fault as error:
+        return DiscoveryResult(
+            NAME, False, f"{socket}: the request failed with code {error.faultCode}"
+        )
+    try:
+        configured = await call_supervisord(Supervisord(socket, "all"), "getAllConfigInfo")
+    except (Fault, StateUnavailableError):
+        configured = []  # Old versions do not support this call.
+    services = inventory.services(socket, programs, configured)
+    idle = len(programs) - len(services)
+    never = f", {idle} never started" if idle else ""
+    return DiscoveryResult(
+        NAME, True, f"{socket}: {pluralize(len(services), 'service')}{never}", services=services
+    )

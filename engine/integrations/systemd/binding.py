@@ -1,0 +1,70 @@
+"""The binding of a service to a systemd unit. No I/O."""
+
+import re
+import shlex
+
+from engine.core.types import Action, RestartService
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.names import USER_NAME, check_name
+
+__all__ = ["Systemd"]
+
+_UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
+
+
+def systemctl_of(owner: str) -> tuple[str, ...]:
+    """Return the ``systemctl`` command for the user units of ``owner``, or of the current user."""
+    return ("systemctl", "--user", *([f"--machine={owner}@.host"] if owner else []))
+
+
+class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="systemd"):
+    """A systemd unit on this machine."""
+
+    unit: str
+    """The unit name, as shown by ``systemctl status``."""
+    user: bool = False
+    """Whether it is a user unit, which is managed with ``systemctl --user``."""
+    release_link: str = ""
+    """The symlink to the live release's directory. A rollback points it to a sibling directory."""
+    owner: str = ""
+    """The user whose user unit it is, if root monitors another user's unit."""
+
+    def __post_init__(self) -> None:
+        """Validate the unit name and the symlink path."""
+        check_name("unit", self.unit, _UNIT, "orders.service")
+        if self.owner:
+            check_name("owner", self.owner, USER_NAME, "deploy")
+            if not self.user:
+                raise ValueError("owner applies only to a user unit; add user = true")
+        if self.release_link and (
+            not self.release_link.startswith("/") or self.release_link.endswith("/")
+        ):
+            why = "use the symlink's absolute path, without a trailing slash"
+            raise ValueError(f"release_link is {self.release_link!r}; {why}")
+
+    @property
+    def systemctl(self) -> tuple[str, ...]:
+        """The ``systemctl`` command for the system's or the user's systemd."""
+        return systemctl_of(self.owner) if self.user else ("systemctl",)
+
+    @property
+    def read_with(self) -> tuple[str, ...]:
+        """The key that groups units into one status query: one for system units, one for each user."""
+        return self.systemctl
+
+    @property
+    def knows_releases(self) -> bool:
+        """Whether a ``release_link`` is configured."""
+        return bool(self.release_link)
+
+    def line_for(self, action: Action) -> str:
+        """Return the shell commands for ``action``."""
+        steps = ((*self.systemctl, verb, self.unit) for verb in ("reset-failed", "restart"))
+        restart = "; ".join(shlex.join(step) for step in steps)
+        if isinstance(action, RestartService):
+            return restart
+        if not self.release_link:
+            return "nothing: no release_link is set"
+        place = shlex.quote(self.release_link)
+        target = f'"$(dirname "$(readlink {place})")"/{shlex.quote(action.to_release)}'
+        return f"ln -sfn {target} {place}; {restart}"

@@ -1,0 +1,80 @@
+"""Restart of systemd units with ``systemctl``, and rollback through a release symlink."""
+
+import os
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+from engine.core.io.files import repoint_link
+from engine.core.types import Action, RestartService
+from engine.integrations.systemd.binding import Systemd
+from engine.platforms import tools
+from engine.platforms.action_context import ActionContext
+from engine.platforms.release_links import release_target
+from engine.platforms.tools import ActionRefusedError, CompletedTool
+
+__all__ = ["change", "reload", "reload_unit_files"]
+
+RESTART_TIMEOUT_S = 180.0
+"""systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
+_DENIED = ("access denied", "authentication required", "permission denied", "not permitted")
+
+
+async def change(binding: Systemd, action: Action, effect: ActionContext) -> str:
+    """Execute ``action``. Return the failure reason, or an empty string on success.
+
+    Raises:
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: systemd does not respond.
+    """
+    link = Path(binding.release_link)
+    back = None if isinstance(action, RestartService) else release_target(link, action.to_release)
+    # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
+    said = await _systemctl(binding, "reset-failed")
+    if said.code and "not loaded" not in said.errors:
+        right = (
+            "the actuator's user needs permission for that unit, see "
+            "docs/reference/orchestrators.md"
+        )
+        raise ActionRefusedError(f"systemd rejected the request: {said.why}; {right}")
+    effect.begin()
+    if back is None:
+        return (await _systemctl(binding, "restart", effect.begun)).why
+    run, was = await _invocation_id(binding), link.readlink()
+    try:
+        repoint_link(link, back)
+    except OSError as error:
+        return f"{link} cannot be changed: {(error.strerror or str(error)).lower()}"
+    failure = (await _systemctl(binding, "restart", effect.begun)).why
+    if failure and await _invocation_id(binding) == run:
+        repoint_link(link, was)  # Nothing restarted, so restore the link for the next start.
+    return failure
+
+
+async def reload(binding: Systemd, effect: ActionContext) -> str:
+    """Reload a unit, or restart it if it cannot reload. Return the failure reason, or an empty string."""
+    return (await _systemctl(binding, "reload-or-restart", effect.begun)).why
+
+
+async def reload_unit_files(binding: Systemd) -> str:
+    """Make systemd read its unit files again. Return the failure reason, or an empty string."""
+    argv = (*binding.systemctl, "--no-ask-password", "daemon-reload")
+    return (await tools.run(argv, RESTART_TIMEOUT_S)).why
+
+
+async def _invocation_id(binding: Systemd) -> str:
+    asked = (*binding.systemctl, "show", "--property=InvocationID", binding.unit)
+    return await tools.tool_stdout(asked)
+
+
+async def _systemctl(
+    binding: Systemd, verb: str, begun: Callable[[int], None] | None = None
+) -> CompletedTool:
+    """Run a ``systemctl`` verb on the unit. If permission is denied, retry with ``sudo``."""
+    argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
+    said = await tools.run(argv, RESTART_TIMEOUT_S, begun)
+    denied = any(word in said.errors.lower() for word in _DENIED)
+    if said.code and denied and not binding.user and os.geteuid() and shutil.which("sudo"):
+        sudo = ("sudo", "--non-interactive", "systemctl", verb, binding.unit)
+        return await tools.run(sudo, RESTART_TIMEOUT_S, begun)
+    return said

@@ -1,0 +1,97 @@
+"""Discovery of the services among the units of the system and of its users."""
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+
+from engine.checks.host.read import proc
+from engine.integrations.systemd import inventory
+from engine.integrations.systemd.binding import systemctl_of
+from engine.integrations.systemd.cgroups import main_processes, processes_in
+from engine.integrations.systemd.packages import package_of
+from engine.integrations.systemd.selection import Unit, UnitFacts, definition_of
+from engine.integrations.systemd.state import units_in
+from engine.platforms import tools
+from engine.platforms.accounts import may_report, user_name
+from engine.platforms.discovered import DiscoveryResult, one_line, pluralize
+from engine.platforms.discovery_options import DiscoveryOptions
+from engine.platforms.host_sockets import HostSockets
+from engine.platforms.names import USER_NAME
+from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.topology.model import Omission
+
+__all__ = ["questions"]
+
+MAX_USERS = 256
+_SHOW = ("show", "--all", f"--property={','.join(inventory.PROPERTIES)}", "*.service")
+
+
+def questions(
+    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
+    """Return the discovery queries: for the system's systemd, this user's and, for root, all users'."""
+    facts_of = partial(_facts, HostSockets(), "pm2" in _where.tools)
+    found: list[Awaitable[DiscoveryResult]] = [_units(partial(facts_of, None))]
+    if _has_systemd(tools.environment()["XDG_RUNTIME_DIR"]):
+        found.append(_user_units("", partial(facts_of, os.geteuid())))
+    for uid in map(int, proc.entries("/run/user", MAX_USERS) if os.geteuid() == 0 else ()):
+        if uid and _has_systemd(f"/run/user/{uid}"):
+            owner = name if USER_NAME.fullmatch(name := user_name(uid)) else str(uid)
+            found.append(_user_units(owner, partial(facts_of, uid)))
+    return found
+
+
+def _has_systemd(runtime_directory: str) -> bool:
+    return os.path.lexists(f"{runtime_directory}/systemd/private")
+
+
+def _facts(sockets: HostSockets, finds_pm2: bool, uid: int | None, unit: Unit) -> UnitFacts:
+    """Inspect a unit of the user ``uid``, or of the system if that is None."""
+    members = processes_in(unit.get("ControlGroup", ""))
+    mains = inventory.main_pid_of(unit) or [it.pid for it in main_processes(members)]
+    pm2_home, _, pid_file = unit.get("PIDFile", "").rpartition("/")
+    return UnitFacts(
+        pids=tuple(it for it in mains if may_report(uid or 0, it)),
+        sockets=sockets.use_of(members or mains),
+        package=package_of(definition_of(unit)),
+        is_hidden=bool(os.geteuid() and members and not proc.link(f"/proc/{members[0]}/exe")),
+        is_manager=finds_pm2 and pid_file == "pm2.pid" and os.access(pm2_home, os.W_OK),
+        is_user_unit=uid is not None,
+    )
+
+
+async def _units(facts_of: Callable[[Unit], UnitFacts]) -> DiscoveryResult:
+    try:
+        answer = await query_tool("systemctl", *_SHOW)
+        sockets = await query_tool("systemctl", "show", "--property=Id,Accept,SubState", "*.socket")
+    except FileNotFoundError:
+        return DiscoveryResult("systemd", False, "systemctl is not installed")
+    except ToolQueryError as error:
+        return DiscoveryResult("systemd", False, str(error), "systemctl status")
+    if answer.code or not answer.text.strip():
+        if not Path("/run/systemd/system").is_dir():
+            return DiscoveryResult("systemd", False, "not running on this machine")
+        return DiscoveryResult("systemd", False, "not accessible to this user", "systemctl status")
+    services, omissions = await asyncio.to_thread(inventory.select_units, answer.text, facts_of)
+    omissions += tuple(
+        Omission(one_line(it["Id"]), "It starts a separate process for each connection.")
+        for it in units_in(sockets.text)
+        if (it.get("Accept"), it.get("SubState")) == ("yes", "listening")
+    )
+    summary = pluralize(len(services), "service")
+    return DiscoveryResult("systemd", True, summary, services=services, omissions=omissions)
+
+
+async def _user_units(owner: str, facts_of: Callable[[Unit], UnitFacts]) -> DiscoveryResult:
+    tool, user = systemctl_of(owner), owner or "this user"
+    try:
+        shown = await tools.tool_stdout((*tool, *_SHOW))
+    except StateUnavailableError:
+        summary = f"the units of {user} cannot be read"
+        return DiscoveryResult("systemd", False, summary, f"{' '.join(tool)} status")
+    services, omissions = await asyncio.to_thread(inventory.select_units, shown, facts_of, owner)
+    summary = f"{pluralize(len(services), 'service')} of {user}"
+    return DiscoveryResult("systemd", True, summary, services=services, omissions=omissions)

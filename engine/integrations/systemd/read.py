@@ -1,0 +1,188 @@
+"""Reading of the state of all systemd units in one ``systemctl`` call."""
+
+import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.host.procfs import ticks_per_second
+from engine.integrations.systemd.binding import Systemd
+from engine.integrations.systemd.cgroups import main_processes, processes_in
+from engine.integrations.systemd.state import (
+    DEACTIVATED_MESSAGE_ID,
+    EXITED_MESSAGE_ID,
+    FAILED_MESSAGE_ID,
+    PROPERTIES,
+    STOPPING_MESSAGE_ID,
+    ended_by_itself,
+    has_ended_cleanly,
+    has_runtime_limit,
+    is_trigger_down,
+    last_exit_in,
+    reached_runtime_limit,
+    state_from_systemd,
+    timed_out_invocation,
+    triggers_of,
+    units_in,
+)
+from engine.platforms import tools
+from engine.platforms.accounts import account_of, may_report
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.release_links import live_release
+
+__all__ = ["UnitReader", "source"]
+
+
+def source(_binding: Systemd) -> tuple["UnitReader", Sequence[str]]:
+    """Return the reader of unit states and an empty watch command, so units are polled every second."""
+    return UnitReader(), ()
+
+
+class UnitReader:
+    """Reads the state of all monitored units of one systemd instance."""
+
+    def __init__(self) -> None:
+        self._last_exits: dict[str, tuple[str, str]] = {}
+        """For each unit, its invocation ID and how the previous invocation exited."""
+        self._announced: dict[str, tuple[str, bool]] = {}
+        """For each unit, its last invocation ID and whether that exited without a stop request."""
+        self._planned: dict[str, tuple[tuple[str, bool], bool]] = {}
+        """For each unit, its invocation ID with whether it runs, and whether the last exit was planned."""
+
+    async def look(
+        self, bindings: Mapping[str, Systemd]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
+        """Return the current state of each service in ``bindings``, which share one systemd.
+
+        Raises:
+            StateUnavailableError: systemd does not respond.
+        """
+        units = [binding.unit for binding in bindings.values()]
+        systemctl = next(iter(bindings.values())).systemctl
+        asked = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
+        by_hand = " ".join((*systemctl, "status", *units[:1]))
+        shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
+        if len(shown) != len(units):
+            raise StateUnavailableError("systemctl returned different units than were requested")
+        down = await _triggers_down(systemctl, shown)
+        booted_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
+        found: dict[str, ObservedState | StateUnavailableError] = {}
+        for (service, binding), properties in zip(bindings.items(), shown, strict=True):
+            try:
+                seen = state_from_systemd(binding.unit, properties, booted_ms, down)
+                seen = _with_processes(binding, properties, seen, booted_ms)
+                seen = await self._complete(binding, seen)
+                # The journal can lag, and then ends with an earlier exit.
+                may_be_planned = properties.get("Result", "success") in ("success", "timeout")
+                if may_be_planned and has_runtime_limit(properties):
+                    seen = await self._with_planned_exit(binding, seen)
+                found[service] = seen
+            except StateUnavailableError as error:
+                found[service] = error
+        return found
+
+    async def _complete(self, binding: Systemd, seen: ObservedState) -> ObservedState:
+        """Return the given unit state with the unit's release and the details of its last exit added.
+
+        The release comes from the symlink. The exit comes from the journal, because systemd resets
+        it at each start.
+        """
+        link = binding.release_link
+        release = live_release(Path(link), seen.started_ms) if link else ""
+        by_hand = seen.on_purpose and not await self._ended_by_itself(binding, seen)
+        return replace(
+            seen,
+            release=release,
+            last_exit=await self._last_exit(binding, seen),
+            on_purpose=by_hand,
+        )
+
+    async def _with_planned_exit(self, binding: Systemd, seen: ObservedState) -> ObservedState:
+        """Count an exit at ``RuntimeMaxSec`` as clean if systemd starts the unit again."""
+        is_waiting = not seen.alive and seen.phase is OrchestratorPhase.RETRYING
+        if not (is_waiting or (seen.alive and seen.restarts)):
+            return seen
+        state, is_planned = self._planned.get(binding.unit, (("", False), False))
+        if state != (seen.run, seen.alive):
+            ids = (FAILED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID)
+            run = timed_out_invocation(await _journal(binding, 1, *ids))
+            field = "USER_INVOCATION_ID" if binding.user else "INVOCATION_ID"
+            journal = await _journal(binding, 20, f"{field}={run}") if run else ""
+            is_planned = reached_runtime_limit(journal)
+            self._planned[binding.unit] = ((seen.run, seen.alive), is_planned)
+        if not is_planned:
+            return seen
+        seen = replace(seen, last_exit=CLEAN_EXIT)
+        return replace(seen, exit=CLEAN_EXIT, phase=OrchestratorPhase.ENDED) if is_waiting else seen
+
+    async def _last_exit(self, binding: Systemd, seen: ObservedState) -> str:
+        if not seen.restarts:
+            return ""
+        run, how = self._last_exits.get(binding.unit, ("", ""))
+        if run != seen.run:
+            how = last_exit_in(
+                await _journal(binding, 1, EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID)
+            )
+            self._last_exits[binding.unit] = (seen.run, how)
+        return how
+
+    async def _ended_by_itself(self, binding: Systemd, seen: ObservedState) -> bool:
+        """Check in the journal whether a unit stopped without a request. Cached per invocation."""
+        if not seen.run:
+            return False
+        run, by_itself = self._announced.get(binding.unit, ("", False))
+        if run != seen.run:
+            ids = (EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID, STOPPING_MESSAGE_ID)
+            said = await _journal(binding, 4, *ids, f"INVOCATION_ID={seen.run}")
+            by_itself = ended_by_itself(said)
+            self._announced[binding.unit] = (seen.run, by_itself)
+        return by_itself
+
+
+def _with_processes(
+    binding: Systemd, shown: Mapping[str, str], seen: ObservedState, booted_ms: int
+) -> ObservedState:
+    """Take the processes of a unit without a ``MainPID`` from its control group."""
+    uid = account_of(binding.owner).pw_uid if binding.owner else 0
+    if seen.pid or not seen.alive:
+        return replace(seen, pid=0) if uid and not may_report(uid, seen.pid) else seen
+    if shown.get("SubState") == "exited" and "/init.d/" in shown.get("SourcePath", ""):
+        # systemd reports a SysV unit as active even after its daemon has crashed.
+        return replace(seen, alive=False, exit="no process is left")
+    members = processes_in(shown.get("ControlGroup", ""))
+    mains = [it for it in main_processes(members) if may_report(uid, it.pid)]
+    if not mains:
+        return seen
+    started_ms = seen.started_ms or booted_ms + mains[0].start_ticks * 1_000 // ticks_per_second()
+    pids = tuple(it.pid for it in mains)
+    return replace(seen, pid=pids[0], processes=pids, started_ms=started_ms)
+
+
+async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, str]]) -> set[str]:
+    """Return the stopped or failed socket and path units that should start idle services on demand.
+
+    Raises:
+        StateUnavailableError: systemd does not respond.
+    """
+    triggers = [it for unit in shown if has_ended_cleanly(unit) for it in triggers_of(unit)]
+    if not triggers:
+        return set()
+    states = units_in(
+        await tools.tool_stdout((*systemctl, "show", "--property=Id,ActiveState", *triggers))
+    )
+    return {it.get("Id", "") for it in states if is_trigger_down(it)}
+
+
+async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
+    """Return a unit's newest journal entries that match the given message IDs or ``FIELD=value`` filters."""
+    unit = [f"{'--user-unit' if binding.user else '--unit'}={binding.unit}"]
+    if binding.owner:
+        unit = [f"USER_UNIT={binding.unit}", f"_UID={account_of(binding.owner).pw_uid}"]
+    fields = (it if "=" in it else f"MESSAGE_ID={it}" for it in wanted)
+    options = ("--quiet", "--no-pager", "--output=json", f"--lines={lines}")
+    try:
+        return await tools.tool_stdout(("journalctl", *options, *unit, *fields))
+    except StateUnavailableError:
+        return ""  # Not every user may read the journal.

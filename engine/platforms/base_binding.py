@@ -1,0 +1,96 @@
+"""The base class of bindings, which identify a service in its orchestrator's terms. No I/O."""
+
+from collections.abc import Hashable
+from typing import Any, ClassVar
+
+import msgspec
+
+from engine.core.types import Action, InstanceId, RestartService, ServiceName, SetParameter
+from engine.platforms.custom_parameters import ParameterizedBinding
+
+__all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
+
+NON_IDENTITY_FIELDS = ("dial", "most_replicas")
+"""Fields that can change without making the binding refer to a different service."""
+_LEGACY_DEFAULTS = {"kind": "Deployment", "owner": "", "namespace": ""}
+"""Fields that were added in a later release, with the value that was implied before."""
+
+
+def fields_of(binding: msgspec.Struct) -> dict[str, Any]:
+    """Return the fields of ``binding`` as a dict, in a form that stays the same across upgrades.
+
+    A field that was added in a later release is omitted if it has the value that was implied
+    before. Stored process instances and permissions are keyed by the result, so it must stay
+    stable.
+    """
+    fields: dict[str, Any] = msgspec.to_builtins(binding)
+    return {name: it for name, it in fields.items() if _LEGACY_DEFAULTS.get(name) != it}
+
+
+class OrchestratorBinding(ParameterizedBinding, frozen=True):
+    """Base class for the settings that map a service to a container, unit or other resource.
+
+    Each subclass is in its orchestrator's package.
+    """
+
+    tool: ClassVar[str] = ""
+    """The orchestrator's command-line tool. ``connect --keep`` ensures that the installed service finds it."""
+    counts_restarts: ClassVar[bool] = True
+    """Whether the orchestrator reports a restart count."""
+    ends_all: ClassVar[bool] = True
+    """Whether all processes are gone once the orchestrator reports the service as stopped."""
+    keeps_log: ClassVar[bool] = True
+    """Whether the orchestrator stores the service's output. If not, the user names a log file."""
+    may_be_far: ClassVar[bool] = False
+    """Whether the reported processes may be on another machine."""
+    uses_host_packages: ClassVar[bool] = True
+    """Whether a package upgrade on this host may stop or restart the service."""
+    is_monitored_only: ClassVar[bool] = False
+    """Whether the actuator refuses every built-in action on the service."""
+
+    @property
+    def folder(self) -> str:
+        """The name of the orchestrator's package in ``engine/integrations``."""
+        return type(self).__module__.split(".")[-2]
+
+    @property
+    def read_with(self) -> Hashable:
+        """A key shared by services whose state is read in one query, or None to read separately."""
+        return None
+
+    @property
+    def identity(self) -> str:
+        """A string that changes when the binding refers to a different service or command."""
+        fields = fields_of(self)
+        return msgspec.json.encode(
+            {name: it for name, it in fields.items() if name not in NON_IDENTITY_FIELDS}
+        ).decode()
+
+    @property
+    def knows_releases(self) -> bool:
+        """Whether the service can be rolled back to an earlier release."""
+        return False
+
+    @property
+    def most_runs(self) -> int:
+        """The maximum number of replicas under overload, or 0 if the service is never scaled."""
+        return 0
+
+    def line_for(self, action: Action) -> str:
+        """Return the shell command for ``action``, or a text starting with ``nothing`` if none exists."""
+        raise NotImplementedError
+
+    @property
+    def start_line(self) -> str:
+        """The shell command that starts the service when it is down, or an empty string."""
+        line = self.line_for(RestartService(ServiceName(""), InstanceId(0, 0, "")))
+        return "" if line.startswith("nothing") else line
+
+    @property
+    def resume_line(self) -> str:
+        """The shell command that starts the service after it was stopped on purpose."""
+        return self.start_line
+
+    def scale_line(self, action: SetParameter) -> str:
+        """Return the shell command that changes the number of replicas."""
+        raise NotImplementedError

@@ -1,0 +1,90 @@
+"""Checks that only root and the current user can modify a configured command."""
+
+import os
+import stat
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from engine.platforms.command_inputs import InputKind, command_inputs
+
+MAX_LINKS = 40
+
+
+def objection_to(argv: Sequence[str]) -> str:
+    """Return why ``argv`` is unsafe to run and how to fix that, or an empty string if it is safe."""
+    program = argv[0]
+    if not program.startswith("/"):
+        return f"{program!r} is not an absolute path; use the full path"
+    objection = _objection_to_file(Path(program), to_run=True)
+    if objection:
+        return objection
+    try:
+        return next(filter(None, (_objection_to_input(*it) for it in command_inputs(argv))), "")
+    except ValueError as error:
+        return f"{error}; move the command into a script"
+
+
+def _objection_to_input(kind: InputKind, word: str) -> str:
+    path = Path(word)
+    if kind is InputKind.SCRIPT:
+        if not path.is_absolute():
+            return f"the script {word!r} is not an absolute path; use the full path"
+        return _objection_to_file(path, to_run=False)
+    if not path.is_absolute() or not os.access(path, os.F_OK):
+        return ""
+    if path.is_file() and (kind is InputKind.CODE or os.access(path, os.X_OK)):
+        return _objection_to_file(path, to_run=False)
+    is_code_directory = kind is InputKind.CODE and path.is_dir()
+    places = _paths_to_check(path) if is_code_directory else iter(())
+    return next(filter(None, map(_objection_to_path, places)), "")
+
+
+def _objection_to_file(path: Path, *, to_run: bool) -> str:
+    try:
+        found = path.stat()
+        if not stat.S_ISREG(found.st_mode):
+            return f"{path} is not a regular file; use the path of the program"
+        if to_run and not os.access(path, os.X_OK):
+            return f"{path} is not executable by this user; run: chmod +x {path}"
+        for place in _paths_to_check(path):
+            objection = _objection_to_path(place)
+            if objection:
+                return objection
+    except OSError as error:
+        return f"{path}: {(error.strerror or str(error)).lower()}; correct the path"
+    return ""
+
+
+def _paths_to_check(path: Path) -> Iterator[Path]:
+    """Yield the file and all directories above it and above each symlink that leads to it."""
+    for _ in range(MAX_LINKS):
+        yield from path.parents
+        if not path.is_symlink():
+            break
+        path = path.parent / path.readlink()
+    resolved = path.resolve(strict=True)
+    yield resolved
+    yield from resolved.parents
+
+
+def _objection_to_path(place: Path) -> str:
+    found = place.stat()
+    # Check the owner of a symlink too, who could point it elsewhere.
+    for owner in (place.lstat().st_uid, found.st_uid):
+        if owner not in {0, os.geteuid()}:
+            whose = f"{place} is owned by {_name_of(owner)}, not by root or this user"
+            return f"{whose}; run: chown -h root {place}"
+    # In a sticky directory, other users can add files but cannot replace existing ones.
+    sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
+    if found.st_mode & 0o022 and not sticky:
+        return f"other users can write to {place}; run: chmod go-w {place}"
+    return ""
+
+
+def _name_of(user: int) -> str:
+    import pwd  # Imported here because settings are also read on systems that have no ``pwd`` module.
+
+    try:
+        return pwd.getpwuid(user).pw_name
+    except KeyError:
+        return f"user {user}"

@@ -1,0 +1,167 @@
+"""The registry of orchestrators and their modules, which are imported on demand.
+
+Each integration that has all ``PARTS`` is an orchestrator. ``CONTRIBUTING.md``
+explains how to add one.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Protocol, cast
+
+from engine.core.integrations import import_part, integrations_with
+
+if TYPE_CHECKING:
+    from engine.core.types import Action, SetParameter
+    from engine.platforms.action_context import ActionContext
+    from engine.platforms.base_binding import OrchestratorBinding
+    from engine.platforms.discovered import DiscoveryResult
+    from engine.platforms.event_stream import EventStream
+    from engine.platforms.observed_state import ObservedState, StateUnavailableError
+    from engine.platforms.permission import RequiredPermission
+
+__all__ = [
+    "ORCHESTRATORS",
+    "PARTS",
+    "binding_types",
+    "change_module",
+    "discovery_module",
+    "logs_module",
+    "permissions_module",
+    "state_module",
+]
+
+PARTS = ("binding", "find", "read", "change", "rights")
+"""The required modules. A package that lacks one counts as unfinished and is ignored."""
+_FIRST = ("supervisord", "systemd", "docker", "kubernetes")
+_FOLDERS = set(integrations_with(*PARTS))
+ORCHESTRATORS = (*_FIRST, *sorted(_FOLDERS - set(_FIRST)))
+"""The orchestrators' package names, in the order in which ``connect`` lists them."""
+
+
+class DiscoveryModule(Protocol):
+    """The interface of ``find.py``, which discovers services."""
+
+    def questions(
+        self,
+        where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
+        tell: "Callable[[DiscoveryResult], None]",
+    ) -> "list[Awaitable[DiscoveryResult]]":
+        """Return the awaitable queries that discover this orchestrator's services.
+
+        If no query is possible, pass the reason to the given callback at once.
+        """
+        ...
+
+
+class BatchStateReader(Protocol):
+    """Reads the state of many services at once."""
+
+    async def look(
+        self, bindings: Mapping[str, Any], /
+    ) -> "dict[str, ObservedState | StateUnavailableError]":
+        """Return the current state of each service in ``bindings``.
+
+        Raises:
+            StateUnavailableError: The orchestrator cannot be queried at all.
+        """
+        ...
+
+
+class StateModule(Protocol):
+    """The interface of ``read.py``, which reads the state of services in batches or one by one."""
+
+    def source(self, binding: Any) -> "tuple[BatchStateReader, Sequence[str] | EventStream]":  # noqa: ANN401
+        """Return a reader for the services that are queried together with ``binding``.
+
+        Also return the command or the stream that watches those services for changes.
+        """
+        ...
+
+    async def look(self, binding: Any) -> "ObservedState":  # noqa: ANN401 -- of its own kind
+        """Return the current state of one service, for orchestrators without batch queries.
+
+        Raises:
+            StateUnavailableError: The state cannot be read. The error has the reason and the fix.
+        """
+        ...
+
+
+class ChangeModule(Protocol):
+    """The interface of ``change.py``, which executes actions."""
+
+    async def change(self, binding: Any, action: "Action", effect: "ActionContext") -> str:  # noqa: ANN401
+        """Execute ``action``. Return the failure reason, or an empty string on success.
+
+        Raises:
+            ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
+            StateUnavailableError: The orchestrator does not respond.
+        """
+        ...
+
+    async def replicas(self, binding: Any) -> str:  # noqa: ANN401 -- of its own kind
+        """Return the service's current number of replicas. Only needed if the service can be scaled."""
+        ...
+
+    async def scale(self, binding: Any, action: "SetParameter", effect: "ActionContext") -> str:  # noqa: ANN401
+        """Change the number of replicas. Return the failure reason, or an empty string on success."""
+        ...
+
+
+class LogsModule(Protocol):
+    """The interface of ``logs.py``, which builds the command that follows a log."""
+
+    def follow(
+        self,
+        binding: Any,  # noqa: ANN401 -- of its own kind
+        speaks: "Callable[[], str] | None" = None,
+    ) -> "tuple[str, Callable[[int], Sequence[str]]]":
+        """Return the log's display name and a function that builds the command to follow that log.
+
+        That function takes a start time in Unix seconds, where 0 means now. The given callback
+        returns the name of the replica to follow. If the callback returns no name, the command is
+        empty.
+        """
+        ...
+
+
+class PermissionsModule(Protocol):
+    """The interface of ``rights.py``, which lists the minimal permissions."""
+
+    def rights(self, bindings: Sequence[Any], user: str) -> "Iterable[RequiredPermission]":
+        """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``."""
+        ...
+
+
+def binding_types(folder: str) -> "list[type[OrchestratorBinding]]":
+    """Return an orchestrator's binding classes. Their tags are the ``type`` in ``[resources.NAME]``."""
+    module = _part(folder, "binding")
+    own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
+    return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
+
+
+def discovery_module(folder: str) -> DiscoveryModule:
+    """Return the module that discovers an orchestrator's services."""
+    return cast(DiscoveryModule, _part(folder, "find"))
+
+
+def state_module(binding: "OrchestratorBinding") -> StateModule:
+    """Return the module that reads the state of ``binding``."""
+    return cast(StateModule, _part(binding.folder, "read"))
+
+
+def change_module(binding: "OrchestratorBinding") -> ChangeModule:
+    """Return the module that executes actions on ``binding``."""
+    return cast(ChangeModule, _part(binding.folder, "change"))
+
+
+def logs_module(binding: "OrchestratorBinding") -> LogsModule:
+    """Return the module that follows the log of ``binding``."""
+    return cast(LogsModule, _part(binding.folder, "logs"))
+
+
+def permissions_module(folder: str) -> PermissionsModule:
+    """Return the module that lists the permissions that an orchestrator's services need."""
+    return cast(PermissionsModule, _part(folder, "rights"))
+
+
+def _part(folder: str, part: str) -> Any:  # noqa: ANN401 -- each has its own form
+    return import_part(folder, part)

@@ -1,1 +1,0 @@
-"""Services that are managed by user-defined commands."""

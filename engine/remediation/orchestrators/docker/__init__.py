@@ -1,1 +1,0 @@
-"""Docker containers and Compose services."""

@@ -1,1 +1,0 @@
-"""Applications that a PM2 daemon manages."""

@@ -1,1 +1,0 @@
-"""Processes that no service manager owns. They are monitored, and never changed."""

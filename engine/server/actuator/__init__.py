@@ -1,0 +1,1 @@
+"""The actuator process, with its executors and its handlers of guarded actions."""

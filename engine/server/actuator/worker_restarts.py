@@ -1,0 +1,54 @@
+"""The actuator's last checks before it restarts a worker whose queue has stalled."""
+
+from collections.abc import Callable
+
+from engine.checks.datastores.queues import stalled_worker
+from engine.checks.model import CheckReport, FindingSeverity
+from engine.consensus.cluster.action_guards import is_worker_restart
+from engine.core.types import RemediationPlan
+from engine.remediation.actions.action_log import ActionLog
+from engine.server.delivery.evidence_recorder import EvidenceRecorder
+
+MAX_RESTARTS_PER_HOUR = 3
+
+
+class WorkerRestartGuard:
+    """Saves a stuck worker's stacks, and refuses its restart if the queue has moved meanwhile."""
+
+    def __init__(
+        self,
+        report: Callable[[], CheckReport | None],
+        evidence: EvidenceRecorder | None,
+        limit: ActionLog,
+    ) -> None:
+        """Create the guard. ``report`` returns the newest results of this machine's checks."""
+        self._report = report
+        self._evidence = evidence
+        self._limit = limit
+
+    async def prepare(self, incident: str, plan: RemediationPlan) -> str | None:
+        """Return why a worker must not be restarted, or an empty string. Return None for other plans."""
+        if not is_worker_restart(plan):
+            return None
+        action = plan.actions[0]
+        name = f"restart worker {action.service}"
+        if self._limit.is_reached(name, MAX_RESTARTS_PER_HOUR):
+            return f"the worker was restarted {MAX_RESTARTS_PER_HOUR} times within an hour"
+        if objection := self._objection(action.service):
+            return objection
+        if self._evidence is None or not await self._evidence.save_stacks(incident, action):
+            return "the worker's stacks could not be saved in time"
+        if objection := self._objection(action.service):
+            return objection
+        self._limit.record(name)
+        return ""
+
+    def _objection(self, service: str) -> str:
+        report = self._report()
+        is_stuck = report is not None and any(
+            it.severity is FindingSeverity.CRITICAL
+            and stalled_worker(it.check, it.service, it.affected) == service
+            and report.has_cleared(it.check, it.service)  # The finding is from a working check.
+            for it in report.findings
+        )
+        return "" if is_stuck else "the checks no longer show that the worker is stuck"

@@ -1,0 +1,1 @@
+"""The agent processes, and their replacement."""

@@ -1,0 +1,1 @@
+"""The services that record changes and answer questions about them."""

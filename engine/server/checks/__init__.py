@@ -1,0 +1,1 @@
+"""The services that run the direct checks of one machine."""

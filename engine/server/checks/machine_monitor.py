@@ -1,0 +1,162 @@
+"""The part of the actuator's monitoring that continues while discovery changes the fleet."""
+
+import asyncio
+from collections.abc import Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.mapping.collectors import MapCollector, MapExtension
+from engine.checks.runner import CheckScheduler
+from engine.checks.synthetic.collectors import STATE_DIRECTORY
+from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.streams import AccessLogStream
+from engine.config.loader import EngineSettings, manifest_of, settings_of
+from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
+from engine.core.clock import Clock
+from engine.core.paths import DataPaths
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.server.checks.check_service import run_checks, service_targets
+from engine.server.checks.peer_exchange import PeerExchange
+from engine.server.delivery.evidence_recorder import EvidenceRecorder
+from engine.server.walks.walked_services import monitored_services
+from engine.topology.announcements import announcement_of
+from engine.topology.model import Connection, Omission
+from engine.topology.peers import Announcement
+from engine.topology.references import References, references_in
+from engine.walk.model import WalkedService
+
+if TYPE_CHECKING:
+    from engine.integrations.kubernetes.watch.mapping import ClusterMapper
+
+
+class MachineMonitor:
+    """Runs the direct checks across fleets, so that their baselines, forecasts and onsets survive."""
+
+    def __init__(self, paths: DataPaths, clock: Clock, evidence: EvidenceRecorder | None) -> None:
+        self._paths, self._clock, self._evidence = paths, clock, evidence
+        self._current: tuple[Manifest, EngineSettings, ServiceStateReader] | None = None
+        self._started_with: object = None
+        self._streams: list[AccessLogStream] = []
+        self._checks: CheckScheduler | None = None
+        self._task: asyncio.Task[None] | None = None
+        self.exchange = PeerExchange(paths.actuator / STATE_DIRECTORY, clock, self._announcement)
+
+    @property
+    def status(self) -> ReportedFleetStatus:
+        """The latest state of the monitored services."""
+        return self._current[2].status if self._current else ReportedFleetStatus(())
+
+    @property
+    def connections(self) -> Sequence[Connection]:
+        """The connections in the latest map of the system."""
+        found = self._checks.report.system_map if self._checks else None
+        return found.connections if found else ()
+
+    @property
+    def references(self) -> References | None:
+        """What the services currently route to and call, or None if there is no map."""
+        memory = it.memory if (it := self._map_collector()) else None
+        return None if memory is None else references_in(memory, self._clock.unix_ms())
+
+    def show_omissions(self, omissions: tuple[Omission, ...]) -> None:
+        """Add what discovery has left out to the map."""
+        if it := self._map_collector():
+            it.left_out = omissions
+
+    def _announcement(self) -> Announcement | None:
+        memory = it.memory if (it := self._map_collector()) else None
+        if memory is None or self._checks is None:
+            return None
+        return announcement_of(memory, {it.service for it in self._checks.report.traffic})
+
+    def _is_unused(self, service: str) -> bool:
+        references = self.references
+        return references is not None and not references.needed(
+            {service}, deleted=(), ended={service}
+        )
+
+    def _map_collector(self) -> MapCollector | None:
+        found = self._checks.collector(MapCollector.name) if self._checks else None
+        return found if isinstance(found, MapCollector) else None
+
+    async def follow(
+        self,
+        settings: EngineSettings,
+        fleet: Manifest | None,
+        reader: ServiceStateReader,
+        streams: Sequence[AccessLogStream],
+    ) -> CheckScheduler | None:
+        """Check the services of ``fleet`` from now on. The checks restart only for edited settings."""
+        manifest, previous = manifest_of(self._paths, fleet), self._current
+        if previous is not None:
+            reader.continue_from(previous[2])
+        listed = settings_of(self._paths)
+        discovered = {it.name for it in manifest.service if it.found}
+        discovered -= listed.resources.keys() if listed else set()
+        reader.is_expendable = lambda name: name in discovered and self._is_unused(name)
+        written = (listed, manifest.objective)
+        if written != self._started_with or self._checks is None:
+            await self.aclose()
+        self._current, self._started_with = (manifest, settings, reader), written
+        self._streams[:] = streams
+        if self._checks is None:
+            started = asyncio.Event()
+            self._task = asyncio.create_task(self._run(settings, fleet, started))
+            self._task.add_done_callback(lambda _: started.set())
+            await started.wait()
+        elif isinstance(traffic := self._checks.collector(TrafficCollector.name), TrafficCollector):
+            await asyncio.to_thread(traffic.follow_streams, streams)
+        return self._checks
+
+    async def watch(self) -> None:
+        """Raise the error that ends the checks, if one does."""
+        if self._task is not None:
+            await asyncio.shield(self._task)
+
+    async def aclose(self) -> None:
+        """Stop the checks."""
+        task, self._task, self._checks, self._current = self._task, None, None, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    async def _run(
+        self, settings: EngineSettings, fleet: Manifest | None, started: asyncio.Event
+    ) -> None:
+        async with run_checks(
+            *(self._paths, settings, self._clock, self._processes_of, self._streams),
+            *(self._evidence, fleet),
+            targets=self._targets,
+            walked=self._walked,
+            cluster=self._cluster,
+        ) as self._checks:
+            if self._checks is not None:
+                self._checks.peers = lambda: self.exchange.peers
+            started.set()
+            await asyncio.Event().wait()
+
+    def _processes_of(self, service: str) -> Sequence[tuple[str, int]]:
+        return self._current[2].processes_of(service) if self._current else ()
+
+    def _targets(self) -> tuple[ServiceTarget, ...]:
+        return service_targets(*self._current[:2], self._processes_of) if self._current else ()
+
+    def _cluster(self) -> MapExtension | None:
+        resources = self._current[1].resources.items() if self._current else ()
+        workloads = {name: it for name, it in resources if isinstance(it, Kubernetes)}
+        return self._cluster_mapper.snapshot(workloads) if workloads else None
+
+    @cached_property
+    def _cluster_mapper(self) -> "ClusterMapper":
+        # Import lazily: a machine without a cluster needs no HTTP client.
+        from engine.integrations.kubernetes.watch.mapping import ClusterMapper
+
+        return ClusterMapper()
+
+    def _walked(self) -> list[WalkedService]:
+        if self._current is None:
+            return []
+        manifest, settings, _ = self._current
+        return monitored_services(self._targets(), manifest, settings, self.status)

@@ -1,0 +1,1 @@
+"""The answers to diagnostic queries, on one machine and across machines."""

@@ -1,0 +1,1 @@
+"""The discovery of services while an instance runs."""

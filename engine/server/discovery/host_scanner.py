@@ -1,0 +1,207 @@
+"""Scans the host for services that are new, gone or on another port."""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.checks.host.read import proc
+from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
+from engine.config.discovery.http_endpoints import pages_of
+from engine.config.discovery.http_ports import with_http_ports
+from engine.config.discovery.listeners import with_listeners
+from engine.config.discovery.open_ports import with_open_ports
+from engine.config.discovery.probe_target import is_visited_directly, with_front_page_check
+from engine.config.discovery.scan import DiscoveryOptions, list_services
+from engine.config.host_changes import HostScan, additions
+from engine.config.host_discovery import DiscoveryConfig, port_of, with_port
+from engine.config.loader import EngineSettings, with_discovered_workloads
+from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus, ServiceSpec
+from engine.core.io.files import replace_file
+from engine.core.io.shared_files import read_file
+from engine.core.types import MovedPort
+from engine.host.effects import RequestTest
+from engine.host.local import HOST
+from engine.integrations.process.binding import UnmanagedProcess
+from engine.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.server.discovery.host_definitions import (
+    QUERY_ERRORS,
+    Definition,
+    is_undefined,
+    read_definition,
+)
+from engine.telemetry.adapters.health_probe import run_health_check
+from engine.telemetry.samples import HealthCheckResult
+from engine.topology.model import Omission
+
+MAX_PORTS_TRIED = 4
+MAX_HEALTH_SEARCHES = 3
+"""How many scans look for the health endpoint of a process that has not joined yet."""
+
+
+class _Remembered(msgspec.Struct, frozen=True):
+    """What was known about a workload when it last ran. It survives a reboot."""
+
+    definition: Definition = Definition()
+    pid: int = -1
+    ports: tuple[int, ...] = ()
+    beside_health: tuple[int, ...] = ()
+    """Its ports when it last listened on the port of its health check."""
+    health: str = ""
+    health_searches: int = 0
+
+
+class HostScanner:
+    """Runs scans, and remembers what it needs about the workloads that exist or are monitored."""
+
+    def __init__(self, file: Path) -> None:
+        self.health_ports: set[int] = set()
+        """The ports of health checks on which the monitored service itself has listened."""
+        self.is_port_unconfirmed = False
+        """Whether a service has a new port on which its health check does not pass yet."""
+        self.omissions = tuple[Omission, ...]()
+        """What the last scan left out."""
+        self._file = file
+        self._known: dict[str, _Remembered] = {}
+        with suppress(*QUERY_ERRORS):
+            self._known = msgspec.json.decode(read_file(file), type=dict[str, _Remembered])
+
+    async def scan(
+        self, settings: EngineSettings, fleet: Manifest, status: ReportedFleetStatus
+    ) -> HostScan:
+        """Compare the host with ``fleet``. What cannot be read is neither new nor gone."""
+        results, before = list[DiscoveryResult](), self._known
+        found = await _list(settings.discovery or DiscoveryConfig(tools=()), results)
+        self.omissions = tuple(it for result in results for it in result.omissions)
+        specs = {it.workload: it for it in fleet.service if it.is_on_host}
+        # The settings may name a running service differently, as with the alias of a unit.
+        pids = {it.process for it in status.services if it.process}
+        unclaimed = {key: it for key, it in found.items() if it.pid not in pids}
+        new = {it.workload for it in additions(settings, fleet, unclaimed)}
+        self._known = {key: it for key, it in before.items() if key in specs or key in new}
+        shown = {key: it for key, it in found.items() if key in specs}
+        for key in (*shown, *new):
+            with suppress(*QUERY_ERRORS):
+                await self._remember(key, found[key])
+        for key in new & self._known.keys():
+            if not self._known[key].definition.is_transient:
+                shown[key] = await self._with_health(key, found)
+        effective = with_discovered_workloads(settings, fleet)
+        self.health_ports, self.is_port_unconfirmed = set(), False
+        moved = [
+            await self._moved_port(it, found.get(key), effective, settings.health)
+            for key, it in specs.items()
+        ]
+        if self._known != before:
+            with suppress(OSError):
+                replace_file(self._file, msgspec.json.encode(self._known), mode=0o600)
+        return HostScan(
+            shown,
+            await self._gone(specs, found, effective, status),
+            frozenset(key for key in new & shown.keys() if self._is_ad_hoc(key, found[key])),
+            tuple(filter(None, moved)),
+            {key: it.ports for key, it in self._known.items()},
+        )
+
+    async def _remember(self, key: str, service: DiscoveredService) -> None:
+        known, binding = self._known.get(key, _Remembered()), binding_of(service.resource)
+        if binding is not None and known.pid != service.pid:
+            definition = await read_definition(binding)
+            definition = replace(definition, files=definition.files or known.definition.files)
+            known = replace(known, definition=definition, pid=service.pid, health_searches=0)
+        self._known[key] = replace(known, ports=service.ports or known.ports)
+
+    def _is_ad_hoc(self, key: str, service: DiscoveredService) -> bool:
+        if isinstance(binding_of(service.resource), UnmanagedProcess):
+            return proc.link(f"/proc/{service.pid}/fd/1").startswith(("/dev/pts/", "/dev/tty"))
+        return self._known[key].definition.is_interactive and not service.ports
+
+    async def _with_health(
+        self, key: str, found: Mapping[str, DiscoveredService]
+    ) -> DiscoveredService:
+        known, service = self._known[key], found[key]
+        is_known = known.health and port_of(known.health) in service.ports
+        if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
+            examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
+            (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
+            if is_visited_directly(asked):
+                page = (await pages_of([asked])).get(asked.name)
+                # Only the URL is remembered, so a page that needs a Host header would fail.
+                asked = asked if page and page.host else with_front_page_check(asked, page)
+            known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
+            self._known[key] = replace(known, beside_health=service.ports)
+        return replace(service, health=known.health)
+
+    async def _gone(
+        self,
+        specs: Mapping[str, ServiceSpec],
+        found: Mapping[str, DiscoveredService],
+        settings: EngineSettings,
+        status: ReportedFleetStatus,
+    ) -> frozenset[str]:
+        gone, ended = set[str](), ended_processes(settings, status)
+        for key in specs.keys() - found.keys():
+            name, was = specs[key].name, self._known.get(key, _Remembered()).definition
+            others = (binding_of(it.resource) for it in found.values())
+            with suppress(*QUERY_ERRORS):
+                if name in ended or await is_undefined(settings.resources[name], was, others):
+                    gone.add(key)
+        return frozenset(gone)
+
+    async def _moved_port(
+        self,
+        spec: ServiceSpec,
+        service: DiscoveredService | None,
+        settings: EngineSettings,
+        listed: Mapping[str, str],
+    ) -> MovedPort | None:
+        """Return the port that the service has opened instead of that of its health check, if it passes."""
+        url, known = settings.health.get(spec.name), self._known.get(spec.workload)
+        # Users still request the probe's URL, so its failure is real.
+        if not url or known is None or (settings.promise and settings.promise.url == url):
+            return None
+        port, ports = port_of(url), service.ports if service else ()
+        if port in ports:
+            known = self._known[spec.workload] = replace(known, beside_health=ports)
+        if port not in known.beside_health:
+            return None  # The check goes through a proxy.
+        self.health_ports.add(port)
+        # A port that was open before, such as an admin port, must not hide the loss of the main one.
+        for new in [it for it in ports if it not in known.beside_health][:MAX_PORTS_TRIED]:
+            if await _passes(with_port(url, new), spec.name, settings):
+                written = listed.get(spec.name) or (spec.found.health if spec.found else url)
+                return MovedPort(spec.name, port_of(written), new)
+            self.is_port_unconfirmed = True
+        return None
+
+
+def ended_processes(settings: EngineSettings, status: ReportedFleetStatus) -> set[str]:
+    """Return the services without a manager whose process is known to be gone."""
+    return {
+        it.name
+        for it in status.services
+        if not it.alive
+        and it.name not in status.unread
+        and isinstance(settings.resources.get(it.name), UnmanagedProcess)
+    }
+
+
+async def _passes(url: str, service: str, settings: EngineSettings) -> bool:
+    host, expect = settings.host.get(service, ""), settings.expect.get(service)
+    async with HOST.http_session(RequestTest.HEALTH_CHECK, TIMEOUT_S) as session:
+        response = await run_health_check(session, url, host, expect=expect)
+    return response.answer is HealthCheckResult.WELL
+
+
+async def _list(
+    config: DiscoveryConfig, results: list[DiscoveryResult]
+) -> dict[str, DiscoveredService]:
+    # Without sockets, the scan would query any user's process that is named supervisord.
+    tools = tuple(it for it in config.tools if it != "supervisord" or config.supervisord)
+    services = await list_services(DiscoveryOptions(tools, config.supervisord), results.append)
+    found = {config.workload_of(binding_of(it.resource)): it for it in services if it.resource}
+    return {key: it for key, it in found.items() if key}

@@ -1,0 +1,1 @@
+"""The intake of commands and proposals from operators and API clients."""

@@ -1,0 +1,1 @@
+"""The telemetry sources of a process, and the streams of logs."""

@@ -1,0 +1,1 @@
+"""The data that the engine adds to the state for UI clients and the notifier."""

@@ -1,0 +1,1 @@
+"""The choice and the scheduling of one machine's walks."""

@@ -1,0 +1,153 @@
+"""Describes this machine's services for a walk, from their settings, the map and the other checks."""
+
+import shlex
+from collections.abc import Iterable, Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.checks.collector import Collector, ServiceTarget
+from engine.checks.mapping.collectors import MapCollector
+from engine.checks.mapping.read.settings import read_argument_mentions, read_mentions
+from engine.checks.model import CheckReport, CheckRole, FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.request_samples import LoggedRequest
+from engine.config.loader import EngineSettings
+from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
+from engine.core.lifecycle import ON_DEMAND, ProcessLifecycleState
+from engine.core.types import ServiceName
+from engine.integrations.systemd.logs import recent_journal_line
+from engine.platforms.accounts import account_of
+from engine.topology.builder import MapMemory
+from engine.topology.model import Route, Site
+from engine.walk.addresses import is_local, is_same
+from engine.walk.model import Cause, WalkedService
+
+
+def described(
+    target: ServiceTarget, resource: Mapping[str, object], log_files: Iterable[str]
+) -> WalkedService:
+    """Describe a running service. ``resource`` is its table in ``[resources]``."""
+    table = {key: str(value) for key, value in resource.items() if value}
+    unit = table.get("unit", "") if table.get("type") == "systemd" else ""
+    files = tuple(filter(None, dict.fromkeys(log_files)))
+    return WalkedService(
+        name=target.name,
+        pids=target.pids,
+        is_job=target.is_job,
+        is_store=target.kind != "http",
+        unit="" if "user" in table else unit,
+        user_unit=unit if "user" in table else "",
+        user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
+        is_container=table.get("type") in ("docker", "compose"),
+        containers=target.containers or tuple(filter(None, [table.get("container", "")])),
+        log_files=files,
+        log_command=log_command(resource, "".join(files[:1])),
+    )
+
+
+def monitored_services(
+    targets: Iterable[ServiceTarget],
+    manifest: Manifest,
+    settings: EngineSettings,
+    status: ReportedFleetStatus,
+) -> list[WalkedService]:
+    """Describe the monitored services that have processes on this machine or do not run."""
+    states = {it.name: it for it in status.services}
+    # The walk opens these paths with root's rights, so only those in the settings file count.
+    joined = {it.name for it in manifest.service if it.found}
+    found = []
+    for target in targets:
+        binding, state = settings.resources.get(target.name), states.get(ServiceName(target.name))
+        files = (it.path for it in settings.log if it.service == target.name not in joined)
+        service = described(target, msgspec.to_builtins(binding) if binding else {}, files)
+        if state is not None and not state.alive and state.exit != ON_DEMAND:
+            is_stop = state.life is not None and state.life.state is ProcessLifecycleState.STOPPED
+            found.append(
+                replace(service, pids=(), is_running=False, exit=state.exit, was_stopped=is_stop)
+            )
+        elif target.pids:
+            found.append(service)
+    return found
+
+
+def log_command(resource: Mapping[str, object], log_file: str) -> str:
+    """Return the command that prints the end of a service's log."""
+    table = {key: str(value) for key, value in resource.items() if value}
+    match table:
+        case {"type": "systemd", "unit": unit}:
+            uid = account_of(table["owner"]).pw_uid if "owner" in table else None
+            return recent_journal_line(unit, 50, user="user" in table, uid=uid)
+        case {"type": "compose", "project": project, "service": name}:
+            return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
+        case {"type": "docker", "container": container}:
+            return shlex.join(("docker", "logs", "--tail=50", container))
+        case _:
+            return shlex.join(("tail", "-n", "50", log_file)) if log_file else ""
+
+
+def walk_inputs(
+    services: Iterable[WalkedService], report: CheckReport, collectors: Iterable[Collector]
+) -> tuple[dict[str, WalkedService], list[LoggedRequest]]:
+    """Return the services with what the checks know about them, and the visitors' recent requests."""
+    memory, requests = MapMemory(), list[LoggedRequest]()
+    for collector in collectors:
+        if isinstance(collector, MapCollector):
+            memory = collector.memory or memory
+        elif isinstance(collector, TrafficCollector):
+            requests = collector.requests("", 0, report.at_ms + 60_000)[0]
+    found = [_with_findings(_on_map(it, memory), report) for it in services]
+    called = {at for it in found for at in it.calls}
+    for index, service in enumerate(found):
+        # A script's connection to a data store is too short to be seen.
+        sockets = [it for it in service.listeners if it.path] or service.listeners
+        needed = (
+            it
+            for it in service.listeners
+            if (service.is_store and it in sockets) or any(is_same(it, at) for at in called)
+        )
+        found[index] = replace(service, called_at=tuple(needed))
+    return {it.name: it for it in found}, requests
+
+
+def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:
+    name, sites = service.name, memory.system_map.sites
+    mapped = (it for it in memory.system_map.services if it.name == name)
+    listeners = tuple(at.address for it in mapped for at in it.listeners)
+    known = [it.address for it in memory.addresses.get(name, ()) if it.callees != (name,)]
+    # The map has no connection to an address on which nothing listens.
+    named = [it for pid in service.pids[:1] for it in sorted(read_mentions(pid))]
+    # A file of an unknown format may be misread, so only its local ports count.
+    guessed = (it for pid in service.pids[:1] for it in sorted(read_argument_mentions(pid)))
+    named += (it for it in guessed if it.port and is_local(it))
+    ports = {it.port for it in listeners} - {0}
+    calls = (*known, *(it for it in named if it.port not in ports and it not in listeners))
+    own = [it for it in sites if it.proxy == name]
+    routed = (it for site in own for route in site.routes for it in route.upstreams)
+    directories = (at.directory for it in sites for at in it.routes if _runs(name, it, at))
+    return replace(
+        service,
+        listeners=listeners,
+        calls=tuple(dict.fromkeys((*calls, *routed))),
+        directories=tuple(dict.fromkeys(filter(None, directories))),
+        log_files=tuple(
+            dict.fromkeys((*service.log_files, *(at for it in own for at in it.error_logs)))
+        ),
+    )
+
+
+def _runs(name: str, site: Site, route: Route) -> bool:
+    return name in route.callees or (route.is_embedded and not route.callees and site.proxy == name)
+
+
+def _with_findings(service: WalkedService, report: CheckReport) -> WalkedService:
+    causes = (
+        Cause(False, it.object, it.summary, it.next_command, (service.name,), check=it.check)
+        for it in report.findings
+        if it.severity is FindingSeverity.CRITICAL
+        if service.name in (it.service, *it.affected) or not (it.service or it.affected)
+        if (check := CHECKS.get(it.check)) and check.role is CheckRole.CAUSE
+        if not check.is_reproduced
+    )
+    return replace(service, known_causes=tuple(causes))
