@@ -2,6 +2,8 @@
 
 from engine.host import files
 
+VIRTUAL_PATHS = ("/dev/", "/proc/", "/sys/", "/memfd:")
+
 
 def path(name: str) -> str:
     """Return the path of a file such as ``meminfo`` or ``sys/net/core/somaxconn``."""
@@ -32,4 +34,4 @@ def parse_counters(content: str) -> dict[str, int]:
 
 def is_virtual(file: str) -> bool:
     """Check whether a path names a device, a file of the kernel or a file in memory."""
-    return file.startswith(("/dev/", "/proc/", "/sys/", "/memfd:"))
+    return file.startswith(VIRTUAL_PATHS)

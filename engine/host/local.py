@@ -66,7 +66,7 @@ class ProgramOutput(NamedTuple):
     stderr: bytes
 
 
-_TIME = re.compile(r"@\d{9,}(?:\.\d+)?|^\d{10}(?:\.\d+)?$")
+_TIME = re.compile(r"(?:^|(?<=[@=]))\d{10}(?:\.\d+)?$")
 
 
 def _program_key(

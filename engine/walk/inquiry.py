@@ -378,9 +378,8 @@ class Inquiry:
             cause = self.mentions.denial(caller, address) or self.mentions.confinement(
                 caller, error
             )
-            show = shlex.join(("systemctl", "cat", service.unit)) if service.unit else ""
             self._confined[caller, address] = replace(
-                cause, next_command=cause.next_command or show
+                cause, next_command=cause.next_command or service.definition_command
             )
         return Step(step, StepResult.UNKNOWN, self.mentions.contradiction(caller, error))
 

@@ -144,6 +144,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     log_command: str = ""
     known_causes: tuple[Cause, ...] = ()
     """What the other checks have found about it, such as a lock in a database or a flood."""
+    definition_command: str = ""
+    """The command that prints how its platform starts it."""
 
 
 class FailedVisits(NamedTuple):

@@ -16,6 +16,8 @@ from engine.changes.access.attributes import read_attributes
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.core.types import ChangeKind
 from engine.host.as_user import is_other, may_change, may_read
+from engine.host.identity import account
+from engine.host.processes import proc_path
 from engine.host.users import (
     User,
     controller_of,
@@ -104,7 +106,9 @@ class FileReader:
             if not stat.S_ISREG(status.st_mode):
                 raise OSError(errno.EINVAL, "Not a regular file", path)
             is_settled = abs(time.time_ns() - status.st_ctime_ns) > TIMESTAMP_STEP_NS
-            content = _read_handle(f"/proc/self/fd/{handle}", os.path.realpath(path), status)
+            content = _read_handle(
+                proc_path("self", f"fd/{handle}"), os.path.realpath(path), status
+            )
         finally:
             os.close(handle)
         if is_settled:
@@ -218,7 +222,7 @@ def digest_text(data: bytes) -> bytes:
 def user_name(uid: int) -> str:
     """Return a user's name, or the number if the user has no name."""
     try:
-        return pwd.getpwuid(uid).pw_name
+        return account(uid).pw_name
     except KeyError:
         return f"uid {uid}"
 

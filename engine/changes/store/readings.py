@@ -15,6 +15,7 @@ from engine.checks.host.read import proc
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
+from engine.host import kernel
 from engine.host.halted import tree_of
 
 FILE_NAME = "readings.msgpack"
@@ -76,5 +77,5 @@ def read_memory_kib(service: ServiceTarget) -> int:
 
 
 def _memory_kib(pid: int) -> int:
-    status = proc.counters(f"/proc/{pid}/status")
+    status = kernel.counters(f"{pid}/status")
     return status.get("RssAnon", status.get("VmRSS", 0)) + status.get("VmSwap", 0)

@@ -1,6 +1,5 @@
 """Chooses the sites and services of this machine to walk, and runs those walks."""
 
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
+from engine.host import clock
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
@@ -69,9 +69,13 @@ def run_walks(
     machine = _Machine(
         services, report, probed, requests, LocalSystem(services, TIMEOUT_S, reached)
     )
-    deadline_s, explained, down_proxies = time.monotonic() + time_limit_s, set[object](), set[str]()
+    deadline_s, explained, down_proxies = (
+        clock.monotonic_s() + time_limit_s,
+        set[object](),
+        set[str](),
+    )
     for site in sites:
-        late = f"the walks took {time_limit_s:g} s" if time.monotonic() > deadline_s else ""
+        late = f"the walks took {time_limit_s:g} s" if clock.monotonic_s() > deadline_s else ""
         with suppress(PermissionError):  # The check of the sites reports that it needs root.
             walk = machine.site(site, skipped_because=late)
             is_down = Availability.DOWN in (walk.state, machine.health_of(site).state)
@@ -83,7 +87,7 @@ def run_walks(
     others: list[Callable[[], Walk | None]] = [partial(machine.shared_log, it) for it in proxies]
     others += (partial(machine.service, it, tests_remote) for it in names if it not in explained)
     for run in others:
-        if time.monotonic() <= deadline_s and (other := run()) is not None:
+        if clock.monotonic_s() <= deadline_s and (other := run()) is not None:
             found = other.cause and other.cause.object
             if target or (other.state is Availability.DOWN and not (found and found in explained)):
                 explained.add(found)

@@ -17,12 +17,11 @@ from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.lifecycle import ON_DEMAND, ProcessLifecycleState
 from engine.core.types import ServiceName
-from engine.integrations.systemd.logs import recent_journal_line
-from engine.platforms.accounts import account_of
 from engine.topology.builder import MapMemory
 from engine.topology.model import Route, Site
 from engine.walk.addresses import is_local, is_same
 from engine.walk.model import Cause, WalkedService
+from engine.walk.read.platforms import WALK_PLATFORMS
 
 
 def described(
@@ -30,21 +29,20 @@ def described(
 ) -> WalkedService:
     """Describe a running service. ``resource`` is its table in ``[resources]``."""
     table = {key: str(value) for key, value in resource.items() if value}
-    unit = table.get("unit", "") if table.get("type") == "systemd" else ""
     files = tuple(filter(None, dict.fromkeys(log_files)))
-    return WalkedService(
+    service = WalkedService(
         name=target.name,
         pids=target.pids,
         is_job=target.is_job,
         is_store=target.kind != "http",
-        unit="" if "user" in table else unit,
-        user_unit=unit if "user" in table else "",
-        user=table.get("user", "") if table.get("type") == "pm2" else table.get("owner", ""),
-        is_container=table.get("type") in ("docker", "compose"),
-        containers=target.containers or tuple(filter(None, [table.get("container", "")])),
+        user=table.get("owner", ""),
+        containers=target.containers,
         log_files=files,
-        log_command=log_command(resource, "".join(files[:1])),
+        log_command=shlex.join(("tail", "-n", "50", files[0])) if files else "",
     )
+    for platform in WALK_PLATFORMS.all.values():
+        service = platform.describe(service, table)
+    return service
 
 
 def monitored_services(
@@ -74,17 +72,7 @@ def monitored_services(
 
 def log_command(resource: Mapping[str, object], log_file: str) -> str:
     """Return the command that prints the end of a service's log."""
-    table = {key: str(value) for key, value in resource.items() if value}
-    match table:
-        case {"type": "systemd", "unit": unit}:
-            uid = account_of(table["owner"]).pw_uid if "owner" in table else None
-            return recent_journal_line(unit, 50, user="user" in table, uid=uid)
-        case {"type": "compose", "project": project, "service": name}:
-            return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
-        case {"type": "docker", "container": container}:
-            return shlex.join(("docker", "logs", "--tail=50", container))
-        case _:
-            return shlex.join(("tail", "-n", "50", log_file)) if log_file else ""
+    return described(ServiceTarget(name=""), resource, [log_file]).log_command
 
 
 def walk_inputs(

@@ -14,7 +14,8 @@ from pathlib import Path
 from engine.changes.read.files import user_name
 from engine.host.as_user import SYSTEM_PATH, holds_for
 from engine.host.files import regular_text
-from engine.host.processes import path_in_root
+from engine.host.processes import path_in_root, proc_path
+from engine.host.readings import reading
 from engine.host.units import MANAGED_DIRECTORIES, commands, listed, read_unit, unit_user
 from engine.host.users import ACL_ATTRIBUTE, User, controller_of
 from engine.walk.read.paths import group_name
@@ -27,6 +28,7 @@ _VOLATILE = ("/run/", "/dev/shm/")  # noqa: S108 - Only compared.
 _ACL_USER, _MASKED_TAGS = 2, (2, 4, 8)
 
 
+@reading("walk.barriers", key=lambda pid, user, socket, _: (pid, user, socket))
 def read_barriers(pid: int, user: User, socket: str, unit: Mapping[str, str]) -> list[Barrier]:
     """Return what keeps ``user`` from a socket of the server's ``unit``, or nothing if in doubt."""
     with suppress(OSError):
@@ -56,7 +58,7 @@ def _allows(user: User, path: Path, mode: int) -> bool:
     """Test one path, whatever the directories above it allow."""
     descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:
-        return holds_for(user, lambda: os.access(f"/proc/self/fd/{descriptor}", mode))
+        return holds_for(user, lambda: os.access(proc_path("self", f"fd/{descriptor}"), mode))
     finally:
         os.close(descriptor)
 

@@ -11,14 +11,18 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.checks.host.read import proc
+from engine.host import clock
+from engine.host.files import is_same_file
 from engine.host.processes import (
-    MAX_DESCRIPTORS,
+    open_files,
     path_in_root,
     proc_text,
     process_tree,
+    root_of,
     status_numbers,
+    without_root,
 )
+from engine.host.readings import reading
 from engine.host.users import User
 from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
@@ -30,7 +34,7 @@ _NOT_SEARCHED = frozenset(
 )
 _WRITTEN = re.compile(
     r"(?:\.(?:pid|lock|db|sqlite3?|rdb|aof|tmp|sw[op]|out|err)|[._]log|/log$)(?:[.-]\w+|[.-][\d_-]+(?:\.\w+)?)?$"
-    r"|/var/log/|^/proc/\d{1,10}/root/run/"
+    r"|/var/log/"
 )
 MAX_WORKERS = 4
 _WRITABLE_MAPPING = re.compile(r" rw-s [^/\n]*(/.*)")
@@ -71,7 +75,7 @@ def changed_files(
     pid: int, directories: Iterable[str], run: ServiceRun | None = None
 ) -> list[ChangedFile]:
     """Return the last changes below some directories of process ``pid``, except those of its own ``run``."""
-    root, now_s = f"/proc/{pid}/root", time.time()
+    root, now_s = root_of(pid), clock.time_s()
     pending: list[str] = []
     for directory in (searched := list(directories)):
         with suppress(OSError):
@@ -90,7 +94,7 @@ def changed_files(
         if not stat.S_ISDIR(status.st_mode) or status.st_ctime > status.st_mtime + 1:
             changed.append(ChangedFile(shown, attributes_of(status), age_s))
         elif not any(it.is_missing for it in changed):
-            missing = _missing_from(shown) if Path(root).samefile("/") else ""
+            missing = _missing_from(shown) if is_same_file(root, "/") else ""
             what = "deleted" if missing else "a file was deleted or renamed"
             changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
     return changed
@@ -99,12 +103,12 @@ def changed_files(
 def _is_output(pid: int, path: str, status: os.stat_result, run: ServiceRun) -> bool:
     """Check for data that a service's user wrote while the service ran, or a log that it can still write."""
     name, is_restricted = (
-        path.removeprefix(f"/proc/{pid}/root"),
+        path.removeprefix(root_of(pid)),
         status.st_ctime > status.st_mtime + 2,
     )
     if stat.S_ISDIR(status.st_mode):
         return not is_restricted and name.startswith(("/var/log/", "/run/"))
-    if _WRITTEN.search(path) and not _SETTINGS_OR_CODE.search(name):
+    if _is_written(path) and not _SETTINGS_OR_CODE.search(name):
         return any(_may_write(it, status) for it in run.users)
     is_own = any(0 < it.uid == status.st_uid for it in run.users) and stat.S_ISREG(status.st_mode)
     is_code = status.st_mode & stat.S_IXUSR or _SETTINGS_OR_CODE.search(name)
@@ -118,9 +122,9 @@ def _may_write(user: User, status: os.stat_result) -> bool:
 
 def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]:
     """Yield the paths that a service writes itself. A later change of owner or mode still counts."""
-    root, pids = f"/proc/{pid}/root", list(islice(process_tree(pid), MAX_WORKERS))
+    root, pids = root_of(pid), list(islice(process_tree(pid), MAX_WORKERS))
     yield from (f"{root}{it}" for it in _shared_memory(pid))
-    opened = {path for it in pids for path in _open_for_writing(it)}
+    opened = {it.target for own in pids for it in open_files(own) if it.is_written}
     users = {uid for it in pids for uid in status_numbers(it, "Uid")} - {0}
     for path, status in found.items():
         name = path.removeprefix(root)
@@ -130,20 +134,13 @@ def _state_files(pid: int, found: Mapping[str, os.stat_result]) -> Iterator[str]
             yield path
 
 
-def _open_for_writing(pid: int) -> Iterator[str]:
-    for number in proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS):
-        with suppress(OSError):
-            # The mode of the link shows how the file was opened.
-            if (link := Path(f"/proc/{pid}/fd/{number}")).lstat().st_mode & stat.S_IWUSR:
-                yield str(link.readlink())
-
-
 def _shared_memory(pid: int) -> Iterator[str]:
     """Yield the files that a process or its first workers have mapped for writing."""
     for it in islice(process_tree(pid), MAX_WORKERS):
         yield from _WRITABLE_MAPPING.findall(proc_text(it, "maps"))
 
 
+@reading("walk.recent_files", key=lambda pending, _: tuple(pending))
 def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_result]:
     """Return the recent files, and the directories that changed later than all their entries."""
     found: dict[str, os.stat_result] = {}
@@ -169,15 +166,20 @@ def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_res
     return found
 
 
+def _is_written(path: str) -> bool:
+    return bool(_WRITTEN.search(path)) or without_root(path).startswith("/run/")
+
+
 def _is_own_writing(path: str, status: os.stat_result) -> bool:
     """Check for a file that services write, unless it was given another owner or mode since."""
     if not (stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)):
         return True
-    return bool(_WRITTEN.search(path)) and (
+    return _is_written(path) and (
         status.st_ctime <= status.st_mtime + 2 or _ROTATED.search(path) is not None
     )
 
 
+@reading("walk.missing_file")
 def _missing_from(directory: str) -> str:
     """Return a file that a Debian package has installed in ``directory``, and that is gone."""
     prefix, deadline_s = f"\n{directory}/".encode(), time.monotonic() + SEARCH_S

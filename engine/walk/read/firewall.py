@@ -1,11 +1,9 @@
 """Read-only access to the firewall rules of a network namespace."""
 
-import os
 import re
 import shlex
 from collections.abc import Collection
 from ipaddress import IPv6Address, ip_address
-from pathlib import Path
 
 from engine.changes.read.machine.firewall import (
     has_legacy_tables,
@@ -16,7 +14,9 @@ from engine.changes.read.machine.firewall import (
 )
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.core.procfs.tcp import TcpState
-from engine.host.processes import local_addresses, network_of
+from engine.host.files import is_same_file
+from engine.host.identity import own_pid, own_uid
+from engine.host.processes import local_addresses, network_of, proc_path
 from engine.host.procfs import read_tcp_sockets
 from engine.walk.firewall import (
     Address,
@@ -101,9 +101,7 @@ def inbound_passage(
         if found.passage is Passage.OPEN and (
             unread := [it.name for it in tables if not it.family]
         ):
-            raise OSError(
-                f"{unread[0]} cannot list the rules{' without root' * bool(os.geteuid())}"
-            )
+            raise OSError(f"{unread[0]} cannot list the rules{' without root' * bool(own_uid())}")
         return found._replace(rule=found.rule and _printed(at, found.rule))
 
     inner = judged(pid, ())
@@ -123,7 +121,7 @@ def _printed(pid: int, rule: BlockingRule) -> BlockingRule:
 
 def _ports(pid: int, *, with_loopback: bool) -> set[int]:
     rows = read_tcp_sockets(
-        pid or os.getpid(), states=frozenset({TcpState.LISTEN}), max_rows=MAX_TCP_ROWS
+        pid or own_pid(), states=frozenset({TcpState.LISTEN}), max_rows=MAX_TCP_ROWS
     )
     return {
         it.local_port for it in rows if with_loopback or not ip_address(it.local.host).is_loopback
@@ -137,7 +135,7 @@ def _tables(pid: int, version: int, known: TableCache) -> list[Table]:
 
 
 def _is_own_namespace(pid: int) -> bool:
-    return not pid or Path(f"/proc/{pid}/ns/net").samefile("/proc/self/ns/net")
+    return not pid or is_same_file(proc_path(pid, "ns/net"), proc_path("self", "ns/net"))
 
 
 def _output(pid: int, *argv: str) -> str:

@@ -2,14 +2,13 @@
 
 import re
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from ipaddress import ip_address
-from pathlib import Path
 
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
-from engine.checks.host.read import proc
 from engine.core.procfs.tcp import TcpState
-from engine.host.processes import MAX_DESCRIPTORS, socket_inodes
+from engine.host import kernel
+from engine.host.files import status_or_none
+from engine.host.processes import all_pids, open_files, proc_path, socket_inodes
 from engine.host.procfs import read_process_stat, read_tcp_sockets
 from engine.telemetry.log_redaction import redact_example
 from engine.walk.model import Process
@@ -28,7 +27,7 @@ def port_holder(network_pid: int, port: int) -> Process | None:
     """Return the process that listens on a port in the network of process ``network_pid``."""
     rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
     inodes = {it.inode for it in rows if it.local_port == port}
-    pids = map(int, proc.entries("/proc", proc.MAX_PROCESSES) if inodes else ())
+    pids = all_pids() if inodes else ()
     return next((_process(it) for it in pids if inodes & socket_inodes(it)), None)
 
 
@@ -54,7 +53,7 @@ def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:
 
     Workers that take turns at a lock of their own are no problem.
     """
-    rows = _LOCK.findall(proc.read("/proc/locks"))
+    rows = _LOCK.findall(kernel.text("locks"))
     owners = {number: int(pid) for number, is_waiting, pid, _ in rows if not is_waiting}
     for number, is_waiting, pid, inode in rows:
         if is_waiting and int(pid) in pids and owners.get(number, int(pid)) not in pids:
@@ -65,9 +64,8 @@ def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:
 
 
 def _open_path(pid: int, inode: int) -> str:
-    for number in proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS):
-        with suppress(OSError):
-            link = Path(f"/proc/{pid}/fd/{number}")
-            if link.stat().st_ino == inode:
-                return str(link.readlink())
+    for it in open_files(pid):
+        found = status_or_none(proc_path(pid, f"fd/{it.number}"))
+        if found and found.st_ino == inode:
+            return it.target
     return ""

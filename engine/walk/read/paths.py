@@ -1,16 +1,16 @@
 """Tests a path as a service's user and in its mounts, without opening any file."""
 
-import grp
+import errno
 import os
 import stat
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from engine.changes.read.files import user_name
+from engine.host import clock, files, identity
 from engine.host.access import has_access
-from engine.host.processes import path_in_root
+from engine.host.processes import path_in_root, root_of
 from engine.host.users import User
 from engine.walk.model import PathProblem, PathTest
 
@@ -19,7 +19,7 @@ MAX_DEPTH, MIN_FREE_BYTES = 24, 64 << 10
 
 def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) -> PathTest | None:
     """Return the first problem that ``users`` meet on the way to a path of process ``pid``."""
-    root = Path(f"/proc/{pid}/root")
+    root = Path(root_of(pid))
     try:
         parts = Path(path_in_root(pid, path)).relative_to(root).parts
         if len(parts) > MAX_DEPTH or parts[:1] in (("proc",), ("sys",), ("dev",)):
@@ -36,11 +36,11 @@ def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) ->
 def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> PathTest:
     problem, path = _first_problem(root, user, parts, writes=writes)
     is_missing = problem is PathProblem.MISSING
-    status = (root / (path.parent if is_missing else path)).stat()
+    status = files.status(root / (path.parent if is_missing else path))
     return PathTest(
         *(problem, str("/" / path), user_name(user.uid), group_name(user.gid)),
         attributes="" if is_missing else attributes_of(status),
-        age_s=time.time() - status.st_ctime,
+        age_s=clock.time_s() - status.st_ctime,
         was_restricted=status.st_ctime > status.st_mtime + 2,
     )
 
@@ -50,34 +50,44 @@ def _first_problem(
 ) -> tuple[PathProblem | None, Path]:
     path = Path(*parts)
     target = root / path
-    if os.access(target, os.F_OK) and _allows(
-        root, user, path, os.F_OK if target.is_socket() else os.R_OK
+    if files.is_accessible(target, os.F_OK) and _allows(
+        root, user, path, os.F_OK if files.is_socket(target) else os.R_OK
     ):
         return _write_problem(root, user, path) if writes else None, path
     path = Path()
     for part in parts:
         if not _allows(root, user, path, os.X_OK):
             return PathProblem.NOT_ENTERED, path
-        if not (root / path / part).exists():
+        if not _exists(root / path / part):
             if not writes:
                 return PathProblem.MISSING, path / part
             break  # The service may have tried to create it.
         path /= part
     else:
-        if not (root / path).is_socket() and not _allows(root, user, path, os.R_OK):
+        if not files.is_socket(root / path) and not _allows(root, user, path, os.R_OK):
             return PathProblem.NOT_READ, path
     return _write_problem(root, user, path) if writes else None, path
 
 
 def _write_problem(root: Path, user: User, path: Path) -> PathProblem | None:
-    space = os.statvfs(root / path)
+    space = files.filesystem_status(root / path)
     free = (space.f_bavail if user.uid else space.f_bfree) * space.f_frsize
-    if space.f_flag & os.ST_RDONLY and not (root / path).is_socket():
+    if space.f_flag & os.ST_RDONLY and not files.is_socket(root / path):
         return PathProblem.READ_ONLY
     if not _allows(root, user, path, os.W_OK):
         return PathProblem.NOT_WRITTEN
     is_full = (space.f_blocks and free < MIN_FREE_BYTES) or (space.f_files and not space.f_ffree)
     return PathProblem.FULL if is_full else None
+
+
+def _exists(path: Path) -> bool:
+    """Check for a path. One that this process may not examine raises, because it is not missing."""
+    try:
+        return bool(files.status(path))
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+            return False
+        raise
 
 
 def _allows(root: Path, user: User, path: Path, mode: int) -> bool:
@@ -87,7 +97,7 @@ def _allows(root: Path, user: User, path: Path, mode: int) -> bool:
 def group_name(gid: int) -> str:
     """Return a group's name, or its number if it has none."""
     with suppress(KeyError):
-        return grp.getgrgid(gid).gr_name
+        return identity.group(gid).gr_name
     return str(gid)
 
 
@@ -102,6 +112,6 @@ def time_ago(age_s: float) -> str:
 def attributes_of(status: os.stat_result) -> str:
     """Return a file's owner, mode and time of the last change."""
     owner = f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
-    age = time_ago(time.time() - status.st_ctime)
+    age = time_ago(clock.time_s() - status.st_ctime)
     mode = "a link" if stat.S_ISLNK(status.st_mode) else f"{stat.S_IMODE(status.st_mode):04o}"
     return f"{owner}, {mode}, changed {age}"

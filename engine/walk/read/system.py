@@ -1,13 +1,11 @@
 """The tests of a walk on this machine."""
 
 import math
-import os
 import posixpath
 import re
 import threading
-import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
@@ -21,14 +19,25 @@ from engine.checks.mapping.read.services import SocketSample
 from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
+from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.read.probes import probe_page
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
+from engine.host import clock
+from engine.host.files import read_text
+from engine.host.identity import own_pid, own_uid
 from engine.host.local import HOST, Endpoint, ProcessResolver, Resolution
-from engine.host.processes import local_addresses, network_of, proc_text, process_tree
-from engine.host.procfs import read_process_stat
-from engine.host.units import commands, read_unit, unit_user
-from engine.host.users import User, process_user, user_with_name
+from engine.host.processes import (
+    arguments_of,
+    local_addresses,
+    name_of,
+    network_of,
+    proc_link,
+    process_tree,
+)
+from engine.host.procfs import read_process_stat, ticks_per_second
+from engine.host.readings import as_strand, reading
+from engine.host.users import User, process_user
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.model import Address
@@ -50,15 +59,15 @@ from engine.walk.model import (
     UnitPath,
     WalkedService,
 )
-from engine.walk.read import barriers, changes, confinement, holders, logs, paths, units
+from engine.walk.read import changes, confinement, holders, logs, paths
 from engine.walk.read.firewall import TableCache, blocking_rule
+from engine.walk.read.platforms import WalkPlatform
 from engine.walk.read.visitors import check_visitor_firewall
-from engine.walk.repairs import Repair, access_repair
+from engine.walk.repairs import Repair
 
 CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S = 1.5, 1.5, 0.3, 1.0
 MAX_USERS, MAX_HOSTS = 4, 4
 _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
-_PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}}{{end}}"
 
 
 class LocalSystem:
@@ -75,7 +84,6 @@ class LocalSystem:
         self._resolvers: dict[str, ProcessResolver] = {}
         self._resolutions: dict[tuple[str, str], Resolution] = {}
         self._tests: dict[str, ConfigurationTest | None] = {}
-        self._units: dict[str, dict[str, str]] = {}
         self._accounts: dict[str, list[User]] = {}
         self._names: dict[str, tuple[str, ...] | None] = {}
         self._connections: dict[tuple[str, Address], int | None] = {}
@@ -86,20 +94,21 @@ class LocalSystem:
 
     def request(self, page: PageTarget) -> Response:
         """Request a page, and collect what the services log and do meanwhile."""
-        proxy, sizes, since_s = page.site.proxy, self._logs.mark(), time.time()
+        proxy, sizes, since_s = page.site.proxy, self._logs.mark(), clock.time_s()
         listeners = [at for it in self._services.values() for at in it.listeners if at.port]
         ports = {it.port for it in listeners}
         before = holders.connections_to(self._pid(proxy), ports)
         with ThreadPoolExecutor(1) as pool:
-            probe = pool.submit(probe_page, page, self._pid(proxy), self.timeout_s)
-            is_quick = wait([probe], PENDING_S).done
-            processes = {} if is_quick else self._read_processes()
+            probe = pool.submit(
+                as_strand("page", probe_page), page, self._pid(proxy), self.timeout_s
+            )
+            processes = {} if _ends_soon(probe) else self._read_processes()
             result = probe.result()
         if result.is_complete:
             return Response(result, {}, {})
         vars(self).pop("_denials", None)  # This request may have added one.
         new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
-        time.sleep(LOG_DELAY_S)
+        clock.sleep(LOG_DELAY_S)
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
         near = (proxy, *page.site.callees)
         # Each container's output takes a process to read.
@@ -134,7 +143,7 @@ class LocalSystem:
         if not self._users(service):
             return (
                 f"only root can act as {service}"
-                if os.geteuid()
+                if own_uid()
                 else f"the user and the files of {service} are unknown"
             )
         if target.path:
@@ -201,7 +210,7 @@ class LocalSystem:
             user = next(iter(self._users(service)), None)
             # Without the right to act as the service, its files are not visible either.
             self._resolvers[service] = HOST.resolver_of(
-                self._pid(service) if user else os.getpid(), user
+                self._pid(service) if user else own_pid(), user
             )
         return self._resolvers[service]
 
@@ -240,21 +249,20 @@ class LocalSystem:
         return changes.changed_files(self._pid(service), found, self._last_run(service))
 
     def _last_run(self, service: str) -> changes.ServiceRun:
-        users, now_s = self._users(service), time.time()
+        users, now_s = self._users(service), clock.time_s()
         if self._services[service].pids:
             return changes.ServiceRun(users, now_s - self.uptime_s(service))
-        stamps = (
-            self._unit(service).get(f"ExecMain{it}TimestampMonotonic") for it in ("Start", "Exit")
+        run, booted_s = (
+            self._platform(service).last_run(self._services[service]),
+            now_s - clock.monotonic_s(),
         )
-        return changes.ServiceRun(
-            users, *(now_s - time.monotonic() + int(it or 0) / 1e6 for it in stamps)
-        )
+        return changes.ServiceRun(users, booted_s + run.from_s, booted_s + run.to_s)
 
     def working_directory(self, service: str) -> str:
-        """Return the working directory of a service's process, or else of its unit."""
-        pids = self._services[service].pids
-        found = proc.link(f"/proc/{pids[0]}/cwd") if pids else ""
-        return (found or self._unit(service).get("WorkingDirectory", "").lstrip("!-")).rstrip("/")
+        """Return the working directory of a service's process, or else that of its definition."""
+        known = self._services[service]
+        found = proc_link(known.pids[0], "cwd") if known.pids else ""
+        return (found or self._platform(service).working_directory(known)).rstrip("/")
 
     def recent_lines(self, service: str) -> Sequence[LogLine]:
         """Return what a service has logged in the last minutes."""
@@ -263,8 +271,8 @@ class LocalSystem:
     def last_lines(self, service: str) -> Sequence[str]:
         """Return the output of the service's last start, and the end of its log files."""
         if service not in self._last_lines:
-            run = self._unit(service).get("InvocationID", "")
-            self._last_lines[service] = self._logs.last_start(self._services[service], run)
+            run = self._platform(service).run_id(known := self._services[service])
+            self._last_lines[service] = self._logs.last_start(known, run)
         return self._last_lines[service]
 
     def test_configuration(self, service: str) -> Sequence[str]:
@@ -273,16 +281,17 @@ class LocalSystem:
 
     def configuration_test(self, service: str) -> ConfigurationTest | None:
         """Run the test of a known server in a sandbox, with the environment and rights of its unit."""
-        if not (unit := self._unit(service)) and (server := server_of(service)) and server.check:
-            return ConfigurationTest(obstacle="no systemd unit shows how the server is started")
+        platform, known = self._platform(service), self._services[service]
+        if not platform.command(known) and (server := server_of(service)) and server.check:
+            return ConfigurationTest(obstacle="no unit shows how the server is started")
         if service not in self._tests:
-            self._tests[service] = units.run_configuration_test(unit)
+            self._tests[service] = platform.configuration_test(known)
         return self._tests[service]
 
     def unit_paths(self, service: str) -> Sequence[UnitPath]:
-        """Return the paths that a service's unit requires and cannot use."""
-        unit = self._unit(service)
-        return list(units.unusable_paths(unit, self.last_lines(service))) if unit else ()
+        """Return the paths that a service's definition requires and cannot use."""
+        platform, known = self._platform(service), self._services[service]
+        return platform.unusable_paths(known, self.last_lines(service))
 
     def unread_logs(self, service: str) -> Sequence[str]:
         """Return why the logs that were requested so far are incomplete."""
@@ -293,27 +302,28 @@ class LocalSystem:
         if not self._denials or service not in self._services:
             return self._denials and ()
         pids = {it for main in self._services[service].pids for it in process_tree(main)}
-        names = {proc_text(it, "comm").strip() for it in pids}
+        names = {name_of(it) for it in pids}
         names.update(posixpath.basename(it)[:15] for it in self._command(service)[:1])
         # Only the name ties a process that has ended to the service.
         ended = {it.pid for it in self._denials if it.program in names and not network_of(it.pid)}
         if not pids:
-            ended.add(int(self._unit(service).get("ExecMainPID") or 0))
-        span_s = logs.RECENT_S if pids else time.time() - self._last_run(service).from_s + 5
+            ended.add(self._platform(service).last_run(self._services[service]).pid)
+        span_s = logs.RECENT_S if pids else clock.time_s() - self._last_run(service).from_s + 5
         return [it for it in self._denials if it.pid in pids | ended and it.age_s <= span_s]
 
     @cached_property
     def _denials(self) -> list[Denial] | None:
-        return confinement.read_denials()
+        return confinement.read_denials(self._logs.platforms)
 
     def restrictions(self, service: str) -> Sequence[str]:
         """Return the known restrictions of a service that the tests do not imitate."""
-        known = self._services.get(service)
-        return confinement.restrictions(known.pids, self._unit(service)) if known else ()
+        if (known := self._services.get(service)) is None:
+            return ()
+        return confinement.restrictions(known.pids, self._platform(service).restrictions(known))
 
     def cgroup_cause(self, service: str) -> Cause | None:
         """Return the cgroup that freezes a service, or the memory limit that slows it down."""
-        return confinement.cgroup_cause(self._services[service])
+        return confinement.cgroup_cause(self._services[service], self._logs.platforms)
 
     def access_repair(self, caller: str, socket: str, server: str) -> Repair:
         """Return how to let ``caller`` reach a socket of ``server``."""
@@ -321,25 +331,18 @@ class LocalSystem:
         # A container has other paths and accounts, and only one of several users may need the socket.
         if self._services[caller].is_container or len({it.uid for it in users}) != 1:
             return Repair()
-        unit = self._unit(server) if server else {}
-        found = barriers.read_barriers(self._pid(caller), users[0], socket, unit)
-        return access_repair(
-            found, unit.get("Id", ""), f"{server} {unit.get('ExecStart')} {socket}"
+        known = self._services[server] if server else WalkedService(name="")
+        return self._logs.platforms.of(known).access_repair(
+            known, socket, self._pid(caller), users[0]
         )
 
     def start_repair(self, service: str, socket: str) -> Repair:
         """Return how to start a service or, with ``socket``, to make it create that file again."""
-        name = self._services[service].unit
-        return units.start_repair(name, self._unit(service), socket) if name else Repair()
+        return self._platform(service).start_repair(self._services[service], socket)
 
     def definition(self, service: str) -> str:
-        """Return the command and the variables of a unit, or the published ports of a stopped container."""
-        known = self._services[service]
-        if known.containers and not known.pids:
-            return logs.tool_output(
-                "docker", "inspect", f"--format={_PORTS}", "--", known.containers[0]
-            )
-        return " ".join(self._unit(service).get(it, "") for it in ("ExecStart", "Environment"))
+        """Return the part of a service's definition that can name the addresses on which it listens."""
+        return self._platform(service).definition(self._services[service])
 
     def processes(self, service: str) -> Sequence[ProcessState]:
         """Return the processes of a service."""
@@ -370,7 +373,7 @@ class LocalSystem:
 
     def port_name(self, port: int) -> str:
         """Return the name of a port in ``/etc/services``."""
-        found = re.search(rf"(?m)^([\w-]+)[ \t]+{port}/tcp", proc.read("/etc/services"))
+        found = re.search(rf"(?m)^([\w-]+)[ \t]+{port}/tcp", read_text("/etc/services"))
         return found[1] if found else ""
 
     def firewall(self, caller: str, address: Address) -> Cause | None:
@@ -420,27 +423,20 @@ class LocalSystem:
         return {it: reader.processes(it) for it in self._services}
 
     def _command(self, service: str) -> list[str]:
-        """Return the program and the arguments of a service's unit, or else of its process."""
-        for words, _ in commands(self._unit(service), "ExecStart"):
-            return words
-        return [
-            it
-            for pid in self._services[service].pids[:1]
-            for it in proc_text(pid, "cmdline").replace("\0", " ").split()
-        ]
+        """Return the program and the arguments of a service's definition, or else of its process."""
+        known = self._services[service]
+        running = (it for pid in known.pids[:1] for it in " ".join(arguments_of(pid)).split())
+        return list(self._platform(service).command(known) or running)
 
     def _pid(self, service: str) -> int:
         known = self._services.get(service)
         if known is None or not known.pids:
-            return os.getpid()
+            return own_pid()
         # In a crash loop, the process may have ended since it was listed.
-        return known.pids[0] if known.is_container or network_of(known.pids[0]) else os.getpid()
+        return known.pids[0] if known.is_container or network_of(known.pids[0]) else own_pid()
 
-    def _unit(self, service: str) -> dict[str, str]:
-        unit = self._services[service].unit
-        if unit and unit not in self._units:
-            self._units[unit] = read_unit(unit)
-        return self._units.get(unit, {})
+    def _platform(self, service: str) -> WalkPlatform:
+        return self._logs.platforms.of(self._services[service])
 
     def _users(self, name: str) -> list[User]:
         """Return the users of a service's workers, or none if this process cannot act as them."""
@@ -453,14 +449,10 @@ class LocalSystem:
         if service is None or (service.is_container and not service.pids):
             return []
         found = [process_user(it) for main in service.pids[:1] for it in process_tree(main)]
-        unit = self._unit(name) if not service.pids else {}
-        if unit and not unit.get("RootDirectory"):
-            found = [unit_user(unit)]
-        elif service.user and not (unit or service.pids):
-            found = [user_with_name(service.user)]
+        found = found if service.pids else [self._platform(name).start_user(service)]
         users = list(dict.fromkeys(filter(None, found)))
         users = ([it for it in users if it.uid] or users)[:MAX_USERS]
-        return [it for it in users if os.geteuid() in (0, it.uid)]
+        return [it for it in users if own_uid() in (0, it.uid)]
 
 
 def _rule_cause(rule: BlockingRule, summary: str, service: str, *, is_confirmed: bool) -> Cause:
@@ -469,6 +461,12 @@ def _rule_cause(rule: BlockingRule, summary: str, service: str, *, is_confirmed:
     return Cause(is_confirmed, subject, summary, command, (service,), check=BLOCKED_CONNECTION.id)
 
 
+@reading("walk.ends_soon", key=lambda _: ())
+def _ends_soon(request: Future[ProbeResult]) -> bool:
+    return bool(wait([request], PENDING_S).done)
+
+
+@reading("walk.name")
 def _look_up(host: str) -> tuple[str, ...] | None:
     """Return the addresses of a host name, or None if the resolver does not answer in time."""
     answers: list[tuple[str, ...]] = []
@@ -487,4 +485,4 @@ def _look_up(host: str) -> tuple[str, ...] | None:
 def _newest_age_s(pids: Sequence[int]) -> float:
     found = filter(None, map(read_process_stat, pids))
     ticks = max((it.start_ticks for it in found), default=math.inf)
-    return max(0, time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK"))
+    return max(0, clock.uptime_s() - ticks / ticks_per_second())

@@ -400,7 +400,7 @@ def test_a_failed_process_manager_is_a_service_of_the_walk(monkeypatch):
         "Result=success\nId=containerd.service\nActiveState=activating\n\n"
         "Result=protocol\nId=pm2-deploy.service\nActiveState=activating\n"
     )
-    monkeypatch.setattr("engine.walk.read.managers.tool_output", lambda *_: shown)
+    monkeypatch.setattr("engine.integrations.systemd.walk.tool_output", lambda *_: shown)
     found = [(it.name, it.exit) for it in failed_managers()]
     assert found == [("docker", "exit-code"), ("pm2-deploy", "protocol")]
 

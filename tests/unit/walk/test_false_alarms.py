@@ -105,7 +105,10 @@ def test_a_descriptor_that_now_leads_to_another_file_is_not_read(tmp_path):
 
 def test_a_users_unit_does_not_speak_for_the_system_unit_of_the_same_name(monkeypatch):
     row = {"MESSAGE": "error", "__REALTIME_TIMESTAMP": "1", "_SYSTEMD_USER_UNIT": "app.service"}
-    monkeypatch.setattr(logs, "_query", lambda *_: ProgramOutput(0, msgspec.json.encode(row), b""))
+    monkeypatch.setattr(
+        "engine.integrations.systemd.walk_journal.query_tool",
+        lambda *_: ProgramOutput(0, msgspec.json.encode(row), b""),
+    )
     services = {
         "system": WalkedService(name="system", unit="app.service"),
         "user": WalkedService(name="user", user_unit="app.service"),

@@ -9,10 +9,11 @@ import pytest
 
 from engine.checks.host.read import cgroups
 from engine.host.users import NOBODY
+from engine.integrations.systemd import walk as systemd_walk
 from engine.topology.proxy.model import Address
 from engine.walk.inquiry import Inquiry, Symptom
 from engine.walk.model import StepResult, WalkedService
-from engine.walk.read import confinement, logs, system
+from engine.walk.read import confinement
 from engine.walk.read.changes import ServiceRun, changed_files
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service
@@ -28,7 +29,7 @@ def host(machine, monkeypatch):  # noqa: F811
     (audit := machine.directory / "audit").touch()
     machine.log.write_text("")
     monkeypatch.setattr(confinement, "AUDIT_LOGS", (audit,))
-    monkeypatch.setattr(logs, "read_journal", lambda *_: [])
+    monkeypatch.setattr(systemd_walk, "read_journal", lambda *_: [])
     return machine
 
 
@@ -39,8 +40,8 @@ def failed(host, monkeypatch):
     def walk(command, log="", was_stopped=False, **unit):
         host.log.write_text(log)
         unit["ExecStart"] = f"{{ path={command.split()[0]} ; argv[]={command} ; ignore_errors=no }}"
-        monkeypatch.setattr(system, "read_unit", lambda _: unit)
-        monkeypatch.setattr("engine.walk.read.units.TEST_TIMEOUT_S", 60)
+        monkeypatch.setattr(systemd_walk, "read_unit", lambda _: unit)
+        monkeypatch.setattr("engine.integrations.systemd.walk_starts.TEST_TIMEOUT_S", 60)
         app = WalkedService(
             name="app",
             unit="app.service",
@@ -178,7 +179,7 @@ def test_a_log_that_cannot_be_read_is_not_checked(failed, monkeypatch):
         raise TimeoutError("no answer")
 
     assert not open_steps(failed("/bin/true"))
-    monkeypatch.setattr(logs, "read_journal", hang)
+    monkeypatch.setattr(systemd_walk, "read_journal", hang)
     walk = failed("/bin/true")
     assert "the journal cannot be read" in open_steps(walk)["log of app"]
     assert "no error was found" not in walk.cause.summary

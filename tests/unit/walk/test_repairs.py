@@ -11,7 +11,8 @@ import pytest
 
 from engine.host.as_user import holds_for
 from engine.host.users import NOBODY, User
-from engine.walk.read import barriers, units
+from engine.integrations.systemd import walk_starts
+from engine.walk.read import barriers
 from engine.walk.repairs import access_repair
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
@@ -94,6 +95,8 @@ def test_another_users_link_to_a_private_socket_gets_no_repair(sock):
 
 def test_no_start_is_printed_that_would_stop_another_service(monkeypatch):
     for state in ("active", "inactive"):
-        monkeypatch.setattr(units, "read_unit", {"new.service": {"ActiveState": state}}.get)
-        found = units.start_repair("old.service", {"Conflicts": "shutdown.target new.service"}, "")
+        monkeypatch.setattr(walk_starts, "read_unit", {"new.service": {"ActiveState": state}}.get)
+        found = walk_starts.start_repair(
+            "old.service", {"Conflicts": "shutdown.target new.service"}, ""
+        )
         assert bool(found.command) is (state == "inactive")

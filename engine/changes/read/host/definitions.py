@@ -15,7 +15,7 @@ from engine.changes.host.servers import options_in
 from engine.changes.read.files import real_path
 from engine.changes.read.host.processes import parent_of, read_process
 from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.checks.host.read import proc
+from engine.host.processes import all_pids, proc_text
 from engine.host.users import NOBODY, User, controller_of, user_with_id, user_with_name
 
 MAX_FILES = 200
@@ -110,8 +110,8 @@ def _supervisor_files(pids: Sequence[int], earlier: Definition) -> Iterator[tupl
     for pid in pids[:1]:
         yield from ((it, True) for it in _configured_files(parent_of(pid)))
     yield from ((it, False) for it in _SUPERVISOR_DEFAULTS)
-    for name in proc.entries("/proc", proc.MAX_PROCESSES):
-        if "supervisord" in proc.read(f"/proc/{name}/cmdline"):
+    for name in map(str, all_pids()):
+        if "supervisord" in proc_text(name, "cmdline"):
             yield from ((it, False) for it in _configured_files(int(name)))
 
 

@@ -1,6 +1,5 @@
 """Finds the Debian packages that own files, from dpkg's database and without running dpkg."""
 
-import os
 from collections.abc import Collection
 from contextlib import suppress
 from functools import lru_cache
@@ -8,6 +7,8 @@ from pathlib import Path
 
 from engine.changes.host.packages import is_own_configuration, spellings
 from engine.changes.host.releases import is_system_path
+from engine.host import files
+from engine.host.readings import reading
 
 DATABASE = "/var/lib/dpkg"
 MAX_FILE_BYTES = 32 << 20
@@ -17,13 +18,13 @@ MAX_FILE_BYTES = 32 << 20
 def read_text(path: str) -> str:
     """Return the end of a file of the package manager, or "" if the file cannot be read."""
     try:
-        with Path(path).open("rb") as file:
-            file.seek(max(0, os.fstat(file.fileno()).st_size - MAX_FILE_BYTES))
-            return file.read(MAX_FILE_BYTES).decode(errors="replace")
+        end = files.read_regular(path, MAX_FILE_BYTES, offset=-MAX_FILE_BYTES).data
+        return end.decode(errors="replace")
     except OSError:
         return ""
 
 
+@reading("package.owners", key=lambda paths, *_, **__: sorted(paths))
 def find_owners(paths: Collection[str], database: str = DATABASE) -> dict[str, str]:
     """Return the package of each of ``paths`` that has one. This reads the file lists of all packages."""
     wanted = {spelling: path for path in paths for spelling in spellings(path)}
@@ -37,7 +38,7 @@ def find_owners(paths: Collection[str], database: str = DATABASE) -> dict[str, s
 
 def configuration_files(program: str) -> list[str]:
     """Return the configuration files of the package that owns an executable."""
-    package = _owner(os.path.realpath(program)) if is_system_path(program) else ""
+    package = _owner(files.real_path(program)) if is_system_path(program) else ""
     listed = read_text(f"{DATABASE}/info/{package}.conffiles").split("\n") if package else []
     return list(filter(is_own_configuration, listed))
 

@@ -22,7 +22,7 @@ from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
-from engine.host.processes import process_tree
+from engine.host.processes import proc_link, proc_text, process_tree
 
 MAX_PROCESSES = 4
 """Workers load the same libraries, so only the first processes of a service are read."""
@@ -192,7 +192,7 @@ def _mapped_files(pid: int) -> set[str]:
     """Return the system's executables and libraries that a process and its first children have loaded."""
     files: set[str] = set()
     for member in islice(process_tree(pid, MAX_WRAPPERS), MAX_PROCESSES):
-        rows = (it.split(None, 5) for it in proc.read(f"/proc/{member}/maps").splitlines())
+        rows = (it.split(None, 5) for it in proc_text(member, "maps").splitlines())
         files |= {it[5].removesuffix(" (deleted)") for it in rows if len(it) == 6 and "x" in it[1]}
     return set(
         sorted(it for it in files if is_system_path(it) or it.startswith("/opt/"))[:MAX_FILES]
@@ -200,7 +200,7 @@ def _mapped_files(pid: int) -> set[str]:
 
 
 def _is_hidden(pid: int) -> bool:
-    return os.geteuid() != 0 and bool(started_ms(pid)) and not proc.link(f"/proc/{pid}/exe")
+    return os.geteuid() != 0 and bool(started_ms(pid)) and not proc_link(pid, "exe")
 
 
 def _package_part(package: str, version: str, changed_ns: int) -> Part:

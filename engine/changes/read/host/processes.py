@@ -1,9 +1,7 @@
 """Reads the commands, directories and start times of a service's processes from ``/proc``."""
 
 import os
-import time
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -11,7 +9,8 @@ from engine.changes.host.launch import MAX_WORDS
 from engine.changes.host.servers import Loading, is_general_program, server_of
 from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
-from engine.host.processes import process_tree
+from engine.host import clock, files
+from engine.host.processes import arguments_of, open_files, proc_link, process_tree
 from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.users import User, process_user
 
@@ -34,18 +33,18 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_process(pid: int) -> Process | None:
     """Return a running process, or None if it has ended."""
-    words = proc.read(f"/proc/{pid}/cmdline").rstrip("\0").split("\0")
+    words = arguments_of(pid) or [""]
     start_ms = started_ms(pid)
     user = process_user(pid)
     if not (start_ms and words[0] and user):
         return None
-    executable = proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")
+    executable = proc_link(pid, "exe").removesuffix(" (deleted)")
     return Process(
         pid=pid,
         executable=executable or words[0].split(" ")[0].rstrip(":"),
         # A server that sets its process title has one word with spaces.
         words=tuple((words if len(words) > 1 else words[0].split())[:MAX_WORDS]),
-        directory=proc.link(f"/proc/{pid}/cwd").removesuffix(" (deleted)"),
+        directory=proc_link(pid, "cwd").removesuffix(" (deleted)"),
         started_ms=start_ms,
         user=user,
     )
@@ -70,7 +69,7 @@ def program_processes(pids: Sequence[int]) -> list[Process]:
 
 
 def _is_lasting(child: Process, main: Process) -> bool:
-    is_old = time.time() * 1000 - child.started_ms >= MIN_CHILD_AGE_MS
+    is_old = clock.time_s() * 1000 - child.started_ms >= MIN_CHILD_AGE_MS
     return bool(server_of(child.executable)) or (
         is_old and child.started_ms - main.started_ms < MIN_CHILD_AGE_MS
     )
@@ -81,7 +80,7 @@ def started_ms(pid: int) -> int:
     stat = read_process_stat(pid)
     if stat is None:
         return 0
-    booted_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
+    booted_s = clock.time_s() - clock.uptime_s()
     return int((booted_s + stat.start_ticks / ticks_per_second()) * 1000)
 
 
@@ -93,21 +92,12 @@ def parent_of(pid: int) -> int:
 
 def read_only_files(pid: int) -> Iterator[str]:
     """Yield the paths that a process has open only for reading."""
-    return _open_files(pid, write_bit=0)
+    return (it.target for it in open_files(pid, proc.MAX_OPEN_FILES) if not it.is_written)
 
 
 def writable_files(pid: int) -> Iterator[str]:
     """Yield the paths that a process has open for writing."""
-    return _open_files(pid, write_bit=0o200)
-
-
-def _open_files(pid: int, write_bit: int) -> Iterator[str]:
-    for name in proc.entries(f"/proc/{pid}/fd", proc.MAX_OPEN_FILES):
-        descriptor = f"/proc/{pid}/fd/{name}"
-        with suppress(OSError):
-            path = proc.link(descriptor)
-            if path[:1] == "/" and os.lstat(descriptor).st_mode & 0o200 == write_bit:
-                yield path
+    return (it.target for it in open_files(pid, proc.MAX_OPEN_FILES) if it.is_written)
 
 
 def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str = "") -> bool:
@@ -131,8 +121,8 @@ def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str
 
 def _may_have_been_read(path: str) -> bool:
     try:
-        status = os.stat(path)  # noqa: PTH116
-        is_recorded = not os.statvfs(path).f_flag & os.ST_NOATIME
+        status = files.status(path)
+        is_recorded = not files.filesystem_status(path).f_flag & os.ST_NOATIME
     except OSError:
         return True
     return not is_recorded or status.st_atime_ns > status.st_ctime_ns

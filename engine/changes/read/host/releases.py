@@ -17,6 +17,7 @@ from engine.changes.read.host.trees import compare_releases
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.processes import proc_link
 from engine.host.users import User, writer_of
 
 MAX_RELEASES = 8
@@ -158,6 +159,4 @@ def _git_command(checkout: str, observed: User | None) -> tuple[str, ...]:
 def runs_from(pids: Sequence[int], link: str) -> bool:
     """Check whether the directory or the executable of one of the processes is in a link's target."""
     target = real_path(link)
-    return any(
-        is_within(proc.link(f"/proc/{pid}/{it}"), target) for pid in pids for it in ("cwd", "exe")
-    )
+    return any(is_within(proc_link(pid, it), target) for pid in pids for it in ("cwd", "exe"))

@@ -54,10 +54,9 @@ from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION
-from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
 from engine.host.as_user import holds_for, is_other
-from engine.host.processes import process_tree, status_numbers
+from engine.host.processes import proc_text, process_tree, status_numbers
 from engine.host.users import (
     NOBODY,
     User,
@@ -350,7 +349,7 @@ class ServiceScan:
         for words in (it for it in self._commands if it and proxy_of(it[0])):
             yield words[0], ProxyLaunch(words, directory, self._variables, self._launch_author)
         for it in (each for each in self._memory.processes if proxy_of(each.executable)):
-            environ = proc.read(f"/proc/{it.pid}/environ") if self.pids else ""
+            environ = proc_text(it.pid, "environ") if self.pids else ""
             variables = process_variables(environ) or self._variables
             by = it.user if is_other(it.user) else self._launch_author
             yield it.executable, ProxyLaunch(it.words, it.directory, variables, by)
@@ -671,7 +670,7 @@ class ServiceScan:
         if not (self.pids and memory.processes and self.is_settled) or self.server:
             return
         process = memory.processes[-1]
-        variables = process_variables(proc.read(f"/proc/{process.pid}/environ"))
+        variables = process_variables(proc_text(process.pid, "environ"))
         if variables is None:
             return
         # Until the next start, the process still has the variables of the files' earlier versions.

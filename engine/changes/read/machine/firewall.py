@@ -1,14 +1,14 @@
 """Runs the programs that list the firewall rules of a network namespace."""
 
-import os
-import shutil
 from contextlib import suppress
 from pathlib import Path
 
 from engine.changes.machine.listings import iptables_chains, iptables_lines, nftables_lines
+from engine.host import files, identity
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
+from engine.host.processes import proc_text
 
 TOOL_TIMEOUT_S = 2.0
 
@@ -36,7 +36,9 @@ def iptables_program(version: int, variant: str) -> str:
     """Return the iptables program of the variant ``nft`` or ``legacy``, by its plain name if that is the default."""
     program = "iptables" if version == 4 else "ip6tables"
     default = _find_program(program)
-    is_default = default is not None and ("nft" in default.resolve().name) == (variant == "nft")
+    is_default = default is not None and ("nft" in Path(files.real_path(default)).name) == (
+        variant == "nft"
+    )
     return program if is_default else f"{program}-{variant}"
 
 
@@ -47,23 +49,20 @@ def has_program(name: str) -> bool:
 
 def would_load_nftables() -> bool:
     """Check whether nf_tables is a module that is not loaded, in which case it has no rules."""
-    modules = Path("/lib/modules", os.uname().release, "kernel/net/netfilter")
-    return not Path("/sys/module/nf_tables").exists() and any(modules.glob("nf_tables.ko*"))
+    modules = Path("/lib/modules", identity.uname().release, "kernel/net/netfilter")
+    return not files.exists("/sys/module/nf_tables") and any(files.glob(modules / "nf_tables.ko*"))
 
 
 def has_legacy_tables(pid: int, version: int) -> bool:
     """Check whether the legacy iptables have any table. Listing them otherwise would load their modules."""
     name = "ip_tables_names" if version == 4 else "ip6_tables_names"
-    try:
-        return bool(Path(f"/proc/{pid or 'self'}/net/{name}").read_bytes())
-    except OSError:
-        return False
+    return bool(proc_text(pid or "self", f"net/{name}"))
 
 
 def firewall_lines() -> list[str] | None:
     """Return the administrator's rules on this machine, or None if they cannot all be listed."""
     has_nft = _find_program("nft") is not None
-    if os.geteuid() != 0 or not (has_nft or _find_program("iptables-save")):
+    if not identity.is_root() or not (has_nft or _find_program("iptables-save")):
         return None
     lines: list[str] = []
     chains: set[str] = set()
@@ -87,9 +86,9 @@ def firewall_lines() -> list[str] | None:
 
 
 def _search_path() -> str:
-    return f"{SYSTEM_PATH}:{os.environ.get('PATH', SYSTEM_PATH)}"
+    return f"{SYSTEM_PATH}:{identity.own_variable('PATH', SYSTEM_PATH)}"
 
 
 def _find_program(name: str) -> Path | None:
-    found = shutil.which(name, path=_search_path())
+    found = files.which(name, _search_path())
     return Path(found) if found else None

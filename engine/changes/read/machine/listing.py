@@ -8,6 +8,8 @@ from fnmatch import fnmatchcase
 from itertools import islice
 
 from engine.changes.machine.listings import package_of
+from engine.host.files import entries
+from engine.host.files import status as host_status
 
 MAX_ENTRIES = 4_000
 """For each directory."""
@@ -49,8 +51,7 @@ class FileSearch:
     def names(self, directory: str) -> list[str]:
         """Return the sorted names in a directory, without hidden ones."""
         try:
-            with os.scandir(f"{self.root}{directory}/") as entries:
-                names = [it.name for it in islice(entries, MAX_ENTRIES)]
+            names = [it.name for it in entries(f"{self.root}{directory}/", MAX_ENTRIES)]
         except OSError as error:
             self._note(error)
             return []
@@ -60,7 +61,7 @@ class FileSearch:
     def status(self, path: str) -> os.stat_result | None:
         """Return the status of what a path leads to, or None if it cannot be read."""
         try:
-            return os.stat(self.root + path)  # noqa: PTH116
+            return host_status(self.root + path)
         except OSError as error:
             self._note(error)
             return None

@@ -16,6 +16,7 @@ from engine.changes.read.machine.listing import FileSearch
 from engine.checks.collector import CheckContext
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host.processes import proc_text
 
 IDLE_INTERVAL_MS = 30_000
 """The time between two readings while nothing is wrong."""
@@ -142,7 +143,7 @@ def subject_observers() -> list[Observer]:
 
 def _read_mounts() -> list[str] | None:
     # The unit of this process may give it mounts of its own.
-    table = proc.read("/proc/1/mountinfo")
+    table = proc_text(1, "mountinfo")
     return mount_lines(table) if 0 < len(table) < proc.MAX_FILE_BYTES else None
 
 

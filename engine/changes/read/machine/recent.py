@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Iterator
-from pathlib import Path
 
 from engine.changes.machine import subjects
 from engine.changes.machine.recent import (
@@ -15,6 +14,7 @@ from engine.changes.machine.recent import (
     package_runs,
 )
 from engine.changes.read.machine.listing import FileSearch
+from engine.host.files import read_regular
 
 SYSTEM_PACKAGES = "system packages"
 MAX_LOG_BYTES = 512 << 10
@@ -88,8 +88,8 @@ def _modified_ms(status: os.stat_result) -> int:
 
 def _log_end(path: str) -> str | None:
     try:
-        with Path(path).open("rb") as file:
-            file.seek(max(0, os.fstat(file.fileno()).st_size - MAX_LOG_BYTES))
-            return file.read(MAX_LOG_BYTES).decode(errors="replace")
+        return read_regular(path, MAX_LOG_BYTES, offset=-MAX_LOG_BYTES).data.decode(
+            errors="replace"
+        )
     except OSError:
         return None

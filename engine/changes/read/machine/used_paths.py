@@ -1,6 +1,5 @@
 """Finds the paths that a running service uses, and the access that it needs to each."""
 
-import os
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
@@ -12,6 +11,9 @@ from engine.changes.read.files import real_path
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import mount_of
 from engine.checks.host.read import proc
+from engine.host import kernel
+from engine.host.files import link_target, names, status
+from engine.host.processes import proc_link, proc_path, proc_text
 from engine.host.users import User, process_user
 
 MAX_PROCESSES = 6
@@ -19,7 +21,7 @@ MAX_DESCRIPTORS = 256
 """For each process."""
 MAX_OPEN_FILES = 24
 """For each service. Those with the shortest paths are kept, because a database has thousands."""
-_UNWATCHED = ("/dev/", "/proc/", "/sys/", "/memfd:", "/run/user/", "/run/systemd/")
+_UNWATCHED = (*kernel.VIRTUAL_PATHS, "/run/user/", "/run/systemd/")
 
 
 class Need(NamedTuple):
@@ -69,17 +71,17 @@ def _of_processes(pids: Sequence[int]) -> Iterator[tuple[str, Need]]:
     sockets: set[str] = set()
     files: dict[str, int] = {}
     for pid in pids:
-        if (directory := proc.link(f"/proc/{pid}/cwd")) != "/":
+        if (directory := proc_link(pid, "cwd")) != "/":
             yield directory, Need(ENTER | WRITE)
-        for name in proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS):
-            target = proc.link(descriptor := f"/proc/{pid}/fd/{name}")
+        for name in names(proc_path(pid, "fd"), MAX_DESCRIPTORS):
+            target = link_target(descriptor := proc_path(pid, f"fd/{name}"))
             if target.startswith("socket:["):
                 sockets.add(target[8:-1])
             elif target[:1] == "/" and not (
                 target.startswith(_UNWATCHED) or target.endswith(" (deleted)")
             ):
                 files[target] = files.get(target, 0) | _opened_for(descriptor)
-    rows = proc.read(f"/proc/{pids[0]}/net/unix").splitlines() if sockets else []
+    rows = proc_text(pids[0], "net/unix").splitlines() if sockets else []
     bound = (it[7] for row in rows if len(it := row.split(None, 7)) == 8 and it[6] in sockets)
     for path in islice(dict.fromkeys(bound), MAX_OPEN_FILES):
         yield path, Need(WRITE, WRITE)
@@ -92,6 +94,6 @@ def _of_processes(pids: Sequence[int]) -> Iterator[tuple[str, Need]]:
 
 def _opened_for(descriptor: str) -> int:
     try:
-        return os.lstat(descriptor).st_mode >> 6 & (READ | WRITE)
+        return status(descriptor, follow=False).st_mode >> 6 & (READ | WRITE)
     except OSError:
         return 0

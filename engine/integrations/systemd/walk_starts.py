@@ -4,7 +4,6 @@ import os
 import posixpath
 import re
 import shlex
-import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -14,7 +13,8 @@ from engine.changes.host.servers import check_arguments, server_of
 from engine.host.access import has_access
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.effects import SandboxTest
-from engine.host.files import regular_text
+from engine.host.files import regular_text, which
+from engine.host.identity import own_pid
 from engine.host.local import HOST
 from engine.host.units import (
     commands,
@@ -70,7 +70,7 @@ def run_configuration_test(unit: Mapping[str, str]) -> ConfigurationTest | None:
         arguments = check_arguments(server, expanded, context.directory)
         if server.name == "apache":  # A definition selects parts of the configuration.
             arguments += tuple(f"-D{it}" for it in re.findall(r" -D ?(\w+)", " ".join(expanded)))
-        argv = (shutil.which(words[0], path=SYSTEM_PATH) or words[0], *arguments)
+        argv = (which(words[0], SYSTEM_PATH) or words[0], *arguments)
         result = HOST.run_sandboxed(SandboxTest.CONFIGURATION, argv, context, TEST_TIMEOUT_S)
     except OSError as error:
         return ConfigurationTest(obstacle=error.strerror or str(error))
@@ -146,7 +146,7 @@ def _paths_in_files(unit: Mapping[str, str]) -> Iterator[tuple[str, str]]:
 
 
 def _test(path: str, user: User | None, setting: str) -> PathTest | None:
-    test = examine_path(os.getpid(), [user or User(0, 0)], path, writes=False)
+    test = examine_path(own_pid(), [user or User(0, 0)], path, writes=False)
     if test is None or user is None or test.problem not in (None, PathProblem.NOT_READ):
         return test
     problem = PathProblem.NOT_EXECUTED if setting.startswith("Exec") else PathProblem.NOT_ENTERED

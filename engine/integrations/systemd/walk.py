@@ -1,0 +1,182 @@
+"""systemd's answers to a walk: the journal, the definition and the last start of units."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from engine.host.units import commands, read_unit, unit_user
+from engine.host.users import User
+from engine.integrations.systemd import walk_starts
+from engine.integrations.systemd.logs import recent_journal_line
+from engine.integrations.systemd.walk_journal import JournalLine, read_journal
+from engine.platforms.accounts import account_of
+from engine.walk.errors import decisive_error
+from engine.walk.model import ConfigurationTest, UnitPath, WalkedService
+from engine.walk.read.barriers import read_barriers
+from engine.walk.read.platforms import (
+    MAX_LINES,
+    LastRun,
+    LastStart,
+    OutputLine,
+    WalkPlatform,
+    tool_output,
+)
+from engine.walk.repairs import Repair, access_repair
+
+MAX_JOURNAL_LINES, MAX_LOOP_LINES, CRASH_LOOP_S = 2_000, 100, 15
+_JOURNAL = "the journal"
+_MANAGERS = ("docker.service", "containerd.service", "supervisor*.service", "pm2-*.service")
+_RESTRICTIONS = (
+    *("SystemCallFilter", "RestrictAddressFamilies", "IPAddressDeny", "SocketBindDeny"),
+    *("AppArmorProfile", "SELinuxContext"),
+)
+_MOUNTS = ("ProtectSystem", "ProtectHome", "ReadOnlyPaths", "InaccessiblePaths", "PrivateTmp")
+
+
+class SystemdWalk(WalkPlatform):
+    """Answers the questions about units. Of a user's own unit, only the output is known."""
+
+    def __init__(self, failures: dict[str, str]) -> None:
+        super().__init__(failures)
+        self._units: dict[str, dict[str, str]] = {}
+        self._since: dict[float, list[JournalLine]] = {}
+
+    @classmethod
+    def describe(cls, service: WalkedService, resource: Mapping[str, str]) -> WalkedService:
+        if resource.get("type") != "systemd" or not (unit := resource.get("unit")):
+            return service
+        uid = account_of(resource["owner"]).pw_uid if "owner" in resource else None
+        log_command = recent_journal_line(unit, 50, user="user" in resource, uid=uid)
+        service = replace(service, user=resource.get("owner", ""), log_command=log_command)
+        if "user" in resource:
+            return replace(service, user_unit=unit)
+        return replace(service, unit=unit, definition_command=_show_command(unit))
+
+    def owns(self, service: WalkedService) -> bool:
+        return bool(service.unit or service.user_unit)
+
+    def failed_managers(self) -> Sequence[WalkedService]:
+        properties = "--property=Id,ActiveState,Result,NRestarts"
+        shown = tool_output("systemctl", "show", properties, "--", *_MANAGERS)
+        rows = ((it.partition("=") for it in block.splitlines()) for block in shown.split("\n\n"))
+        units = ({name: value for name, _, value in it} for it in rows)
+        return [
+            WalkedService(
+                name=it["Id"].removesuffix(".service"),
+                is_running=False,
+                exit=reason,
+                unit=it["Id"],
+                log_command=f"journalctl --unit={shlex.quote(it['Id'])} --lines=50",
+                definition_command=_show_command(it["Id"]),
+            )
+            for it in units
+            if (reason := _failure(it))
+        ]
+
+    def kernel_records(self) -> Sequence[str] | None:
+        matches = ("--since=-1h", "_TRANSPORT=audit", "_TRANSPORT=kernel")
+        try:
+            lines = read_journal(matches, MAX_JOURNAL_LINES)
+        except OSError:
+            return None
+        # journald removes the header of a record that it gets from the audit socket.
+        return [
+            f"audit({it.at_s:.3f}:0): {it.text[4:]}" if it.text.startswith("AVC ") else it.text
+            for it in lines
+        ]
+
+    def output_sources(self, service: WalkedService) -> Sequence[str]:
+        return (_JOURNAL,)
+
+    def output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
+        if since_s not in self._since:  # One query serves all units.
+            self._since[since_s] = self._journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES)
+        unit = service.unit or f"user/{service.user_unit}"
+        return [OutputLine(it.at_s, it.text) for it in self._since[since_s] if it.unit == unit]
+
+    def run_id(self, service: WalkedService) -> str:
+        return self._unit(service).get("InvocationID", "")
+
+    def last_start(self, service: WalkedService, run_id: str) -> LastStart:
+        matches = (f"_SYSTEMD_INVOCATION_ID={run_id}", "+", f"INVOCATION_ID={run_id}")
+        found = self._journal(matches) if run_id else []
+        error = decisive_error([it.text for it in found])
+        if error is None:
+            # In a crash loop, the newest start may not have failed yet.
+            own = f"_SYSTEMD_USER_UNIT={service.user_unit}"
+            earlier = self._journal([f"--unit={service.unit}" if service.unit else own])
+            since_s = found[0].at_s - CRASH_LOOP_S if found else 0
+            found = [it for it in earlier[-MAX_LOOP_LINES:] if it.at_s >= since_s]
+        lines = [OutputLine(it.at_s, it.text) for it in found]
+        return LastStart(lines, error is not None and not error.is_launchers, error is not None)
+
+    def last_run(self, service: WalkedService) -> LastRun:
+        unit = self._unit(service)
+        stamps = (unit.get(f"ExecMain{it}TimestampMonotonic") for it in ("Start", "Exit"))
+        return LastRun(int(unit.get("ExecMainPID") or 0), *(int(it or 0) / 1e6 for it in stamps))
+
+    def start_user(self, service: WalkedService) -> User | None:
+        if not (unit := self._unit(service)):
+            return super().start_user(service)
+        return None if unit.get("RootDirectory") else unit_user(unit)
+
+    def command(self, service: WalkedService) -> Sequence[str]:
+        return next((words for words, _ in commands(self._unit(service), "ExecStart")), ())
+
+    def working_directory(self, service: WalkedService) -> str:
+        return self._unit(service).get("WorkingDirectory", "").lstrip("!-")
+
+    def definition(self, service: WalkedService) -> str:
+        return " ".join(self._unit(service).get(it, "") for it in ("ExecStart", "Environment"))
+
+    def configuration_test(self, service: WalkedService) -> ConfigurationTest | None:
+        return walk_starts.run_configuration_test(self._unit(service))
+
+    def unusable_paths(self, service: WalkedService, lines: Sequence[str]) -> Sequence[UnitPath]:
+        unit = self._unit(service)
+        return list(walk_starts.unusable_paths(unit, lines)) if unit else ()
+
+    def restrictions(self, service: WalkedService) -> Sequence[str]:
+        unit, unset = self._unit(service), ("", "no", "~", "[unprintable]")
+        keys = _RESTRICTIONS if service.pids else (*_RESTRICTIONS, *_MOUNTS)
+        return [f"{it}=" for it in keys if unit.get(it, "") not in unset]
+
+    def start_repair(self, service: WalkedService, socket: str) -> Repair:
+        name = service.unit
+        return walk_starts.start_repair(name, self._unit(service), socket) if name else Repair()
+
+    def access_repair(self, server: WalkedService, socket: str, pid: int, user: User) -> Repair:
+        unit = self._unit(server)
+        described = f"{server.name} {unit.get('ExecStart')} {socket}"
+        return access_repair(read_barriers(pid, user, socket, unit), unit.get("Id", ""), described)
+
+    def unfreeze_command(self, service: WalkedService, group: str) -> str:
+        is_frozen = read_unit(group).get("FreezerState", "running") != "running"
+        return shlex.join(("systemctl", "thaw", group)) if is_frozen else ""
+
+    def _unit(self, service: WalkedService) -> dict[str, str]:
+        if service.unit and service.unit not in self._units:
+            self._units[service.unit] = read_unit(service.unit)
+        return self._units.get(service.unit, {})
+
+    def _journal(self, matches: Sequence[str], limit: int = MAX_LINES) -> list[JournalLine]:
+        found: list[JournalLine] = []
+        with self.noting(_JOURNAL):
+            found += read_journal(matches, limit)
+        return found
+
+
+def _show_command(unit: str) -> str:
+    return shlex.join(("systemctl", "cat", unit))
+
+
+def _failure(unit: Mapping[str, str]) -> str:
+    if unit.get("ActiveState") not in ("failed", "activating"):
+        return ""
+    if (result := unit.get("Result", "success")) != "success":
+        return result
+    return "it keeps restarting" if unit.get("NRestarts", "0") != "0" else ""
+
+
+WALK = SystemdWalk
