@@ -231,6 +231,21 @@ def secrets_in(
     return found
 
 
+def named_secrets(lines: Sequence[str]) -> Iterator[tuple[int, str, str]]:
+    """Yield the index of the line, the name and the value of each secret that its name or place shows.
+
+    The name is ``://`` for a password in a URL, and empty if the secret has none. Comments count too.
+    """
+    sections = set(_lines_of_secret_sections(lines))
+    whole = {*_continued_secrets(lines), *(at for at, it in enumerate(lines) if it in sections)}
+    for index, line in enumerate(lines):
+        if index in whole and line.strip(_PUNCTUATION):
+            key = _KEY.match(line)
+            yield index, "", _bare(line[key.end() if key else 0 :])
+        elif line:
+            yield from ((index, name, it) for name, it in _secrets_of_text(line.strip()) if it)
+
+
 def _possible_secrets(variable: str, line: str) -> Iterator[str]:
     """Yield the values in a line that look generated or are not known to be harmless."""
     yield from (it[0] for it in unknown_values(mask_credentials(line[:MAX_LINE_CHARS])))

@@ -44,6 +44,8 @@ COMMANDS = (
             "inspect",
             "inspect shop.example.com",
             "inspect --ignore host.clock",
+            "inspect --record wrong-cause.json.xz",
+            "inspect --replay wrong-cause.json.xz",
             "inspect --json    # exit code: 0 healthy, 1 warning, 2 critical, 3 not all checks ran",
         ),
     ),

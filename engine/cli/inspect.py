@@ -5,8 +5,12 @@ import json
 import os
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
+
+if TYPE_CHECKING:
+    from engine.server.inspection import Inspection
 
 __all__ = ["add_arguments", "run"]
 
@@ -50,6 +54,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="also inspect the programs of the supervisord that has this configuration file",
     )
+    recording = parser.add_mutually_exclusive_group()
+    recording.add_argument(
+        "--record",
+        type=Path,
+        metavar="FILE",
+        help="also save what the inspection reads, with secrets masked, for a bug report",
+    )
+    recording.add_argument(
+        "--replay",
+        type=Path,
+        metavar="FILE",
+        help="inspect the machine in this recording instead of this machine",
+    )
 
 
 def find_credentials_dir(config: Path | None) -> Path | None:
@@ -91,36 +108,17 @@ def _names(path_file: Path, config: Path) -> bool:
 
 def run(args: argparse.Namespace) -> int:
     """Print the findings. Return 0 if all is well, 1 for a warning, 2 if critical and 3 if unknown."""
-    import asyncio
-
     from msgspec import to_builtins
-    from msgspec.structs import replace
 
     from engine.changes.machine.recent import describe_host_changes
     from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
-    from engine.checks.settings import ChecksConfig
-    from engine.cli.fleet_walk import find_fleet_walker
-    from engine.config.loader import read_settings
     from engine.core.codec import Malformed
     from engine.host.local import HOST
-    from engine.server.inspection import inspect_machine
     from engine.telemetry.log_redaction import printable
     from engine.walk.printing import walk_lines
 
     try:
-        config = read_settings(args.config)[0].checks if args.config else ChecksConfig()
-        ignore = ChecksConfig(ignore=(*config.ignore, *args.ignore)).ignore
-    except (Malformed, ValueError) as error:
-        raise CommandError(str(error), exit_code=COULD_NOT_RUN) from None
-    if sys.stderr.isatty():
-        print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
-    supervisord = [str(it.absolute()) for it in args.supervisord]
-    accounts, learned = find_credentials_dir(args.config), find_learned_dir(args.config)
-    config, target = replace(config, ignore=ignore), getattr(args, "target", "")
-    try:
-        found = asyncio.run(
-            inspect_machine(config, supervisord, accounts, target, find_fleet_walker(), learned)
-        )
+        found, notice = _inspection(args)
     except Malformed as error:
         raise CommandError(printable(str(error)), exit_code=COULD_NOT_RUN) from None
     names = [it.name for it in found.services]
@@ -142,4 +140,51 @@ def run(args: argparse.Namespace) -> int:
         is_asked = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
         changes = (*describe_host_changes(found.changes, now_ms), "") if is_asked else ()
         print(printable("\n".join((*chains, *changes, *findings, services, summary))))
+    if notice:
+        sys.stdout.flush()
+        print(f"\n{notice}", file=sys.stderr)
     return int(status)
+
+
+def _inspection(args: argparse.Namespace) -> tuple["Inspection", str]:
+    """Inspect this machine or a recorded one. Also return what the user must know about a recording."""
+    import asyncio
+
+    from msgspec.structs import replace
+
+    from engine.checks.settings import ChecksConfig
+    from engine.cli.fleet_walk import find_fleet_walker
+    from engine.config.loader import read_settings
+    from engine.core.codec import Malformed
+    from engine.server.inspection import inspect_machine
+
+    target, record, replay = (getattr(args, it, None) for it in ("target", "record", "replay"))
+    if replay:
+        from engine.cli.inspect_recording import replayed
+
+        if args.config or args.ignore or args.supervisord:
+            raise Malformed(
+                "--replay uses the recorded settings. Remove --config, --ignore and --supervisord."
+            )
+        return replayed(replay, target or "")
+    try:
+        config = read_settings(args.config)[0].checks if args.config else ChecksConfig()
+        config = replace(config, ignore=ChecksConfig(ignore=(*config.ignore, *args.ignore)).ignore)
+    except ValueError as error:
+        raise Malformed(str(error)) from None
+    if sys.stderr.isatty():
+        print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
+    supervisord = tuple(str(it.absolute()) for it in args.supervisord)
+    accounts, learned = find_credentials_dir(args.config), find_learned_dir(args.config)
+    if record:
+        from engine.cli.inspect_recording import recorded
+        from engine.server.recorded_inspection import InspectionRequest
+
+        request = InspectionRequest(
+            config, supervisord, str(accounts or ""), target or "", str(learned or "")
+        )
+        return recorded(request, record)
+    walker = find_fleet_walker()
+    return asyncio.run(
+        inspect_machine(config, supervisord, accounts, target or "", walker, learned)
+    ), ""

@@ -28,14 +28,15 @@ from engine.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
-from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.config.discovery.targets import read_states, service_target
-from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.integrations import Role, integration_of
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.host.clock import HostClock
+from engine.host.processes import all_pids, arguments_of, name_of, parent_of
 from engine.integrations.docker.find import docker_host
 from engine.platforms.discovered import (
     DiscoveredService,
@@ -55,19 +56,6 @@ from engine.walk.read.managers import failed_managers
 WALKS_TIMEOUT_S = 60.0
 """The limit for all walks, because a test of a path on a dead network mount never returns."""
 MAX_NAMED_SITES = 3
-SERVER_PROGRAMS = frozenset(
-    {
-        "postgres",
-        "postmaster",
-        "mysqld",
-        "mariadbd",
-        "redis-server",
-        "valkey-server",
-        *HOW_TO_ENABLE,
-        *UNSUPPORTED_SERVERS,
-    }
-)
-"""Programs that are inspected even if no orchestrator manages them."""
 
 
 class Inspection(msgspec.Struct, frozen=True):
@@ -137,7 +125,7 @@ async def inspect_machine(
             learned_dir=learned_dir,
         ),
         lambda: services,
-        SystemClock(),
+        HostClock(),
         redact_example,
         config.ignores,
     )
@@ -300,19 +288,21 @@ def uncompared_pages(
 
 def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget]:
     """Yield the running web servers and data stores that belong to none of the ``known`` services."""
-    owned = {str(pid) for it in known for pid in proc.processes_of(it)}
+    owned = {pid for it in known for pid in proc.processes_of(it)}
     names = {it.name for it in known}
-    programs = {
-        pid: proc.read(f"/proc/{pid}/comm").strip()
-        for pid in proc.entries("/proc", proc.MAX_PROCESSES)
-    }
+    programs = {pid: name_of(pid) for pid in all_pids()}
     for pid, program in programs.items():
-        if program in SERVER_PROGRAMS and pid not in owned:
-            parent = str(proc.counters(f"/proc/{pid}/status").get("PPid", 0))
-            if programs.get(parent) != program and proc.read(f"/proc/{pid}/cmdline"):
-                name = f"{program}-{pid}" if program in names else program
-                names.add(name)
-                yield ServiceTarget(name=name, kind=service_kind(program), pids=(int(pid),))
+        is_server = pid not in owned and _is_server(program)
+        if is_server and programs.get(parent_of(pid)) != program and arguments_of(pid):
+            name = f"{program}-{pid}" if program in names else program
+            names.add(name)
+            yield ServiceTarget(name=name, kind=service_kind(program), pids=(pid,))
+
+
+def _is_server(program: str) -> bool:
+    """Check for a program that is inspected even if no orchestrator manages it."""
+    roles = (Role.PROXY, Role.STORE)
+    return program in UNSUPPORTED_SERVERS or any(integration_of(program, it) for it in roles)
 
 
 def _failed_services(

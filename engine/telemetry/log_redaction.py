@@ -191,7 +191,7 @@ def redact_example(text: str) -> str:
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
     text = _COLON_BEFORE_PORT.sub("\\1\0", text)
-    text = _without_sql_literals(_ASSIGNED.sub(_without_value, text))
+    text = without_sql_literals(_ASSIGNED.sub(_without_value, text))
     text = redact(text).replace("\0", ":")
     return mask_random(_IP.sub(_without_client, text))
 
@@ -236,14 +236,14 @@ def _is_about_file(match: re.Match[str]) -> bool:
     )
 
 
-def _without_sql_literals(text: str) -> str:
+def without_sql_literals(text: str, mask: str = VALUE) -> str:
     """Mask the literals of each SQL statement. A statement ends at the next stack frame."""
     parts = re.split(r"""(\n(?= *+(?:at |File "|from \S+:\d|#\d+ |\S+:\d+:in )))""", text)
     for index, part in enumerate(parts):
         start = _SQL_START.search(part)
         if start is not None:
-            sql = _SQL_LITERAL.sub(VALUE, part[start.start() :])
-            sql = _SQL_OPERAND.sub(rf"\1{VALUE}", _SQL_LIST.sub(rf"\1 ({VALUE})", sql))
+            sql = _SQL_LITERAL.sub(mask, part[start.start() :])
+            sql = _SQL_OPERAND.sub(rf"\1{mask}", _SQL_LIST.sub(rf"\1 ({mask})", sql))
             parts[index] = part[: start.start()] + sql
     return "".join(parts)
 

@@ -3,6 +3,7 @@
 import argparse
 import compileall
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -105,6 +106,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="write the results to this file (default: faults.json in the run's directory)",
     )
+    add(
+        "--recordings",
+        type=Path,
+        metavar="DIR",
+        help="save a recording of each inspection in this directory, for `inspect --replay`",
+    )
 
 
 def run(args: argparse.Namespace) -> int:
@@ -119,6 +126,9 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(
             f"--json: {args.json.parent} is not a directory. Create it first.", exit_code=2
         )
+    recordings: Path | None = getattr(args, "recordings", None)
+    if recordings and (args.live or not recordings.is_dir()):
+        raise CommandError("--recordings needs an existing directory, and no --live.", exit_code=2)
     if os.geteuid() != 0:
         raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
     fleet = load_fleet(args.fleet)
@@ -126,11 +136,13 @@ def run(args: argparse.Namespace) -> int:
     path, results = args.json or directory / "faults.json", Results(fleet.name, args.seed)
     for start in range(MAX_STARTS):
         tried = [*results.without_effect, *(it.attempt.fault.label for it in results.faults)]
-        mode = "live" if args.live else "inspect"
+        mode = "live" if args.live else "record" if recordings else "inspect"
         arguments = [mode, str(args.seed), str(args.count - len(results.faults)), *tried]
         with closing(_play(fleet, directory / f"start-{start + 1}", arguments)) as messages:
             for message in messages:
                 _record(results, message, fleet)
+                if recordings:
+                    _keep_recording(message, recordings)
                 replace_file(
                     path, msgspec.json.format(msgspec.json.encode(results)).decode() + "\n"
                 )
@@ -173,6 +185,14 @@ def _record(results: Results, message: Baseline | Attempt, fleet: Fleet) -> None
         if alarm not in results.false_alarms:
             results.false_alarms.append(alarm)
             print(f"FALSE ALARM on the healthy fleet: {alarm}", flush=True)
+
+
+def _keep_recording(message: Baseline | Attempt, directory: Path) -> None:
+    """Copy the recording of an inspection to a file that is named after its fault."""
+    if message.inspection and Path(source := message.inspection.recording).is_file():
+        label = message.fault.label if isinstance(message, Attempt) else "healthy"
+        name = "-".join(re.findall(r"[a-z\d]+", label.lower()))[:100]
+        replace_file(directory / f"{name}.json.xz", Path(source).read_bytes(), mode=0o600)
 
 
 def _prepare(fleet: Fleet) -> Path:

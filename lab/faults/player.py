@@ -1,17 +1,19 @@
 """The process that runs on a fleet's server: it learns the fleet, injects faults and inspects.
 
-Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect`` or
-``live``, and each label is a fault that was already tried. The process prints one JSON line for each
-result.
+Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect``,
+``record`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
+line for each result. In the mode ``record``, each inspection leaves a recording in ``$OUT``.
 """
 
 import asyncio
+import os
 import subprocess
 import sys
 import time
 from collections.abc import Collection, Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import islice
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -48,7 +50,8 @@ class FleetUnhealthy(Exception):
 class Player:
     """Runs generated faults on the fleet in which this process runs."""
 
-    def __init__(self, fleet: Fleet, server: Server) -> None:
+    def __init__(self, fleet: Fleet, server: Server, recordings: Path | None = None) -> None:
+        self._recordings = recordings
         self._fleet = fleet
         self._server = server
         self._units: list[str] = []
@@ -65,7 +68,7 @@ class Player:
             FleetUnhealthy: the fleet did not start or did not recover.
         """
         self._require_healthy("after the start")
-        _emit(Baseline(healthy := _inspect()))
+        _emit(Baseline(healthy := _inspect(self._recordings)))
         self._old_repairs = printed_repairs(healthy)
         self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
@@ -80,7 +83,7 @@ class Player:
                     attempt = self._attempt(fault, usage, is_live=is_live)
                     _emit(attempt)
                 count -= attempt.counts
-        _emit(Baseline(_inspect()))
+        _emit(Baseline(_inspect(self._recordings)))
 
     def _screened(self, faults: Iterator[Fault], usage: Usage) -> Iterator[Fault]:
         """Yield the faults that fail a visit, because a start of the product takes much longer."""
@@ -170,7 +173,7 @@ class Player:
         if not attempt.failed_visits:
             return attempt
         down = {*attempt.down_units, *self._crashed()}
-        inspection = _inspect()
+        inspection = _inspect(self._recordings)
         attempt = replace(attempt, down_units=tuple(sorted(down | self._crashed())))
         # Only a visit that has already failed may fail by the short timeout.
         failed = self._visit(RECHECK_TIMEOUT_S)
@@ -226,8 +229,10 @@ class Player:
         return asyncio.run(visit_all())
 
 
-def _inspect() -> Inspection:
-    command = (sys.executable, str(CHECKOUT / "main.py"), "inspect", "--json")
+def _inspect(recordings: Path | None) -> Inspection:
+    file = str(recordings / f"inspection-{time.time_ns()}.json.xz") if recordings else ""
+    command = [sys.executable, str(CHECKOUT / "main.py"), "inspect", "--json"]
+    command += ("--record", file) if file else ()
     started = time.monotonic()
     try:
         done = subprocess.run(
@@ -240,7 +245,9 @@ def _inspect() -> Inspection:
         output = msgspec.json.decode(done.stdout, type=dict[str, Any])
     except msgspec.DecodeError:
         output = {}
-    return Inspection(done.returncode, duration_s, output, done.stderr.decode(errors="replace"))
+    return Inspection(
+        done.returncode, duration_s, output, done.stderr.decode(errors="replace"), file
+    )
 
 
 def _emit(message: Baseline | Attempt) -> None:
@@ -257,7 +264,10 @@ def main() -> None:
     try:
         server = Server()
         name, mode, seed, count, *tried = sys.argv[1:]
-        Player(load_fleet(name), server).play(int(seed), int(count), tried, is_live=mode == "live")
+        recordings = Path(os.environ["OUT"]) if mode == "record" else None
+        Player(load_fleet(name), server, recordings).play(
+            int(seed), int(count), tried, is_live=mode == "live"
+        )
     except* (NotInFleet, FleetUnhealthy, HarnessError) as errors:
         sys.exit(str(first_error(errors)))
 

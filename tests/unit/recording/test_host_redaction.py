@@ -1,0 +1,101 @@
+"""A recording of a machine has no recognised secret, and its files still parse."""
+
+import json
+
+import pytest
+
+from engine.host.readings import Instant
+from engine.host.recording import HostRecording, StoredAnswer
+from engine.host.values import from_json, to_json
+from engine.recording.host_redaction import HostRedactor
+
+SECRET = "Tr0ub4dor-and-3"
+
+
+def redacted(*values, path="/srv/file"):
+    answers = [StoredAnswer("", "file.bytes", [path], 0, to_json(it)) for it in values]
+    found = HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers
+    return [from_json(it.value, {}) for it in found]
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "HOST=db\0DB_PASSWORD={}\0PORT=5432\0",
+        "app\0--password\0{}\0--debug\0",
+        "app\0--token={}\0--debug\0",
+        "DATABASE_URL=postgres://shop:{}@db:5432/shop\n",
+        "define( 'DB_PASSWORD', '{}' );\ndefine( 'DB_HOST', 'db' );\n",
+        "DATABASES = {{'default': {{\n    'PASSWORD': '{}',\n    'HOST': 'db',\n}}}}\n",
+        "requirepass {}\nport 6379\n",
+        "# old: password = {}\n",
+        "Environment=PORT=8000 API_TOKEN={} HOST=db\n",
+        '{{"Config": {{"Env": ["MYSQL_PASSWORD={}", "HOST=db"]}}}}',
+        '{{"MESSAGE": "cannot connect to mysql://shop:{}@db/shop"}}\n{{"MESSAGE": "up"}}\n',
+        "db:\n  password: {}\n  host: db\n",
+    ],
+)
+@pytest.mark.parametrize("secret", [SECRET, "sunshine"])
+def test_only_the_secret_is_replaced(template, secret):
+    assert redacted(template.format(secret).encode()) == [template.format("<secret>").encode()]
+
+
+def test_a_secret_that_a_setting_names_is_replaced_in_a_log_too():
+    line = "2027/01/01 10:00:00 [error] login with {} refused"
+
+    assert redacted(line.format(SECRET), f"PASSWORD={SECRET}")[0] == line.format("<secret>")
+
+
+def test_a_password_that_is_also_a_services_name_leaves_that_name():
+    assert redacted("POSTGRES_PASSWORD=postgres", "postgres") == [
+        "POSTGRES_PASSWORD=<secret>",
+        "postgres",
+    ]
+
+
+def test_the_values_of_variables_and_headers_are_masked_by_their_names():
+    values = {"SMTP_PASS": "sunshine", "HOME": "/root"}, (("set-cookie", "id=1"), ("age", "1"))
+
+    assert redacted(*values) == [
+        {"SMTP_PASS": "<secret>", "HOME": "/root"},
+        (("set-cookie", "<secret>"), ("age", "1")),
+    ]
+
+
+def test_a_private_key_and_a_file_of_secrets_lose_their_content():
+    key = "-----BEGIN PRIVATE KEY-----\nabcd\nefgh\n-----END PRIVATE KEY-----\n"
+
+    assert b"abcd" not in redacted(key.encode())[0]
+    assert redacted(b"sunshine\n", path="/run/secrets/db_password") == [b"<secret>\n"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "server {\n  ssl_certificate_key /etc/ssl/private/shop.key;\n  proxy_pass http://app;\n}\n",
+        '2027-01-01 10:00:00 UTC FATAL:  password authentication failed for user "shop"\n',
+        '{"MESSAGE": "FATAL: password authentication failed for user shop"}\n',
+        "Id=getty@tty1.service\nPrivateTmp=yes\nAfter=postgresql@15-main.service\n",
+        f"-----BEGIN CERTIFICATE-----\n{'MIIBx9Qz7Kp2' * 5}\n-----END CERTIFICATE-----\n",
+        "\udcff\udcfe binary",
+    ],
+)
+def test_the_evidence_stays(text):
+    assert redacted(text) == [text]
+
+
+def test_visitors_stay_distinct_but_lose_their_addresses():
+    line = '{} - - [01/Jan/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5\n'
+    log = "".join(map(line.format, ("8.8.8.8", "9.9.9.9", "8.8.8.8", "10.0.0.7", "1.1.1.1")))
+
+    found, _ = redacted(log, "proxy_pass http://1.1.1.1;")
+
+    clients = [it.split()[0] for it in found.splitlines()]
+    assert clients == ["11.0.0.1", "11.0.0.2", "11.0.0.1", "10.0.0.7", "1.1.1.1"]
+
+
+def test_mail_addresses_and_the_values_in_statements_are_masked():
+    found = redacted("SELECT id FROM people WHERE name = 'Example'", "to=<a.b@example.org>")
+
+    assert json.dumps(found).count("Example") == 0
+    assert found[1] == "to=<user@example.org>"
