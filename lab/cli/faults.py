@@ -2,6 +2,7 @@
 
 import argparse
 import compileall
+import lzma
 import os
 import re
 import signal
@@ -192,13 +193,30 @@ def _keep_recording(message: Baseline | Attempt, directory: Path) -> None:
     if message.inspection and Path(source := message.inspection.recording).is_file():
         label = message.fault.label if isinstance(message, Attempt) else "healthy"
         name = "-".join(re.findall(r"[a-z\d]+", label.lower()))[:100]
-        replace_file(directory / f"{name}.json.xz", Path(source).read_bytes(), mode=0o600)
+        copy_recording(Path(source), directory / f"{name}.json.xz")
+
+
+def copy_recording(source: Path, destination: Path) -> None:
+    """Copy the recording of a fleet without the directories of the machine on which that fleet ran."""
+    content = lzma.decompress(source.read_bytes())
+    own = {
+        Path(sys.prefix).resolve(): "/opt/python",
+        CHECKOUT: "/opt/checkout",
+        _cache(): "/opt/fleets",
+    }
+    for path, neutral in own.items():
+        content = content.replace(bytes(path), neutral.encode())
+    replace_file(destination, lzma.compress(content), mode=0o600)
+
+
+def _cache() -> Path:
+    default = platformdirs.user_cache_path("incident-commander") / "fleets"
+    return Path(os.environ.get(CACHE_VARIABLE) or default).resolve()
 
 
 def _prepare(fleet: Fleet) -> Path:
     """Build the fleet unless it is built, and return a new directory for this run."""
-    default_cache = platformdirs.user_cache_path("incident-commander") / "fleets"
-    runs = Path(os.environ.get(CACHE_VARIABLE) or default_cache).resolve() / fleet.name / "runs"
+    runs = _cache() / fleet.name / "runs"
     runs.mkdir(parents=True, exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
     _progress(f"preparing {fleet.name} (logs in {directory})")
