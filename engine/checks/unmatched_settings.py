@@ -1,12 +1,11 @@
 """The collector that reports the settings of checks which match nothing on this machine."""
 
-import glob
-import os
 from collections.abc import Iterator, Sequence
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult
 from engine.checks.model import CollectorStatus
 from engine.checks.settings import ChecksConfig
+from engine.host import files
 
 
 class SettingsCollector(Collector):
@@ -43,8 +42,8 @@ class SettingsCollector(Collector):
             if log.service not in known and log.service not in context.peers.node_of:
                 yield "checks.traffic.access_log", log.service, unknown
         for pattern in self._tracked_files:
-            if not any(glob.iglob(pattern, include_hidden=True)):  # noqa: PTH207
+            if not files.glob(pattern, 1, hidden=True):
                 yield "changes.files", pattern, "No visible file matches it"
         for path in self._config.expendable:
-            if not os.path.isdir(path):  # noqa: PTH112 -- Path.is_dir raises if access is denied.
+            if not files.is_directory(path):
                 yield "checks.expendable", path, "No such directory is visible"

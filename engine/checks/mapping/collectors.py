@@ -1,6 +1,5 @@
 """The collector that keeps the map of this machine current."""
 
-import os
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
@@ -21,6 +20,7 @@ from engine.checks.mapping.read.services import ServiceReader, Sockets, SocketSa
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CollectorStatus
 from engine.checks.traffic_readings import ServiceSockets
+from engine.host import identity
 from engine.topology.builder import MapMemory, build_map, is_external
 from engine.topology.model import Connection, Host, Omission, SystemMap
 from engine.topology.readings import Network
@@ -91,7 +91,13 @@ class MapCollector(Collector):
         declared = [it for it in self._declared if (it.caller, it.callee) in wanted]
         before = self._memory or self._file.load()
         self._memory = build_map(
-            readings, machine, Host(os.uname().nodename), declared, before, now_ms, context.peers
+            readings,
+            machine,
+            Host(identity.uname().nodename),
+            declared,
+            before,
+            now_ms,
+            context.peers,
         )
         system_map = self._memory.system_map
         calls = [it for it in system_map.connections if not is_external(it.callee)]

@@ -3,7 +3,7 @@
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple, Protocol
@@ -54,7 +54,10 @@ from engine.checks.sites.visitors import (
     weighed,
 )
 from engine.checks.traffic.visited_pages import VisitedPage
+from engine.host import clock
 from engine.host.processes import network_of
+from engine.host.readings import as_strand, is_real
+from engine.host.waits import finished_within, is_set_within
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import RouteKind
@@ -134,6 +137,8 @@ class SiteCollector(Collector):
         """
         self._visits, self._learned = visits, StoredValue(learned_dir, "probes.json", ProbeMemory)
         self._common: Mapping[str, Sequence[VisitedPage]] = {}
+        self._are_logs_late = False
+        """Whether a single run goes on without the access logs, which are still being read."""
         self._visited: dict[str, dict[str, int]] = {}
         self.probed: Mapping[str, ProbedSite] = {}
         """By site. Any thread may read this, because it is replaced and never changed."""
@@ -164,6 +169,10 @@ class SiteCollector(Collector):
         }
         return memory
 
+    @property
+    def _logged(self) -> Sequence[CheckFinding]:
+        return () if self._visits is None or self._are_logs_late else self._visits.findings
+
     def collect(self, context: CheckContext) -> CollectorResult:
         """Send the probes that are due, and return what all probes show."""
         if not context.system_map.hosts:
@@ -171,13 +180,15 @@ class SiteCollector(Collector):
         if self._read_visits(context) or context.system_map is not self._map:
             self._follow(context)
         pids = {it.name: it.pids for it in context.services}
-        deadline_s = time.monotonic() + (self._probe_timeout_s if context.once else 0)
+        deadline_s = clock.monotonic_s() + (self._probe_timeout_s if context.once else 0)
         while True:
             started = self._start_due(context, pids)
-            wait(started, self._probe_timeout_s + 2 if context.once else RESULT_WAIT_S)
-            self._record(context, pids)
-            if not started or time.monotonic() >= deadline_s:
+            wait_s = self._probe_timeout_s + 2 if context.once else RESULT_WAIT_S
+            self._record(finished_within(self._running, started, wait_s), context, pids)
+            if not started or clock.monotonic_s() >= deadline_s:
                 break
+        if self._are_logs_late and self._visits is not None:
+            self._are_logs_late = not is_set_within(self._visits.has_run, 0)
         sites = tuple(self._health(it, context) for it in self._pages)
         self.probed = {
             site.name: self._probed(site, once=context.once)
@@ -204,8 +215,9 @@ class SiteCollector(Collector):
         """Update the pages that visitors commonly get, and return whether they have changed."""
         if self._visits is None:
             return False
-        self._visits.has_run.wait(LOGS_WAIT_S if context.once else 0)
-        self._common, memory, before = self._visits.common_pages, self._memory, self._visited
+        self._are_logs_late = context.once and not is_set_within(self._visits.has_run, LOGS_WAIT_S)
+        self._common = {} if self._are_logs_late else self._visits.common_pages
+        memory, before = self._memory, self._visited
         self._visited = {}
         for site in context.system_map.sites:
             chosen, common = memory.visited.get(site.name, {}), self._common.get(site.name, ())
@@ -251,12 +263,26 @@ class SiteCollector(Collector):
     def _start_due(
         self, context: CheckContext, pids: Mapping[str, Sequence[int]]
     ) -> list[Future[ProbeResult]]:
-        now_ms, started = context.now_ms, list[Future[ProbeResult]]()
+        # All strands begin before any probe, whose end would advance the clock of a later one.
+        probes = {it: as_strand(it, self._probe) for it in self._take_due(context, pids)}
+        traced_until_s = time.monotonic() + 8 * TRACE_S
+        for key, probe in probes.items():
+            target = self._targets[key]
+            self._running[key] = future = Future[ProbeResult]()
+            arguments = (future, target, pids, self._memory.probes[key])
+            threading.Thread(target=probe, args=arguments, daemon=True).start()
+            # The samples serve the map's next run, which is no part of a recording.
+            if time.monotonic() < traced_until_s and is_real():
+                self._trace(target, future, context)
+        return [self._running[it] for it in probes]
+
+    def _take_due(self, context: CheckContext, pids: Mapping[str, Sequence[int]]) -> list[str]:
+        """Return the keys of the probes to start now, and note the state of their triggers."""
+        now_ms, due = context.now_ms, list[str]()
         count = sum(isinstance(it, PortTarget) or it.is_requested for it in self._targets.values())
         gap_ms = max(TRIGGER_GAP_MS, TRIGGER_GAP_PER_PROBE_MS * count)
         self._started_ms = self._started_ms or now_ms
         is_starting = 0 <= now_ms - self._started_ms < START_MS
-        traced_until_s = time.monotonic() + 8 * TRACE_S
         for key in sorted(self._targets, key=lambda it: self._memory.probes[it].probed_ms):
             history = self._memory.probes[key]
             target, age_ms = self._targets[key], now_ms - history.probed_ms
@@ -276,17 +302,12 @@ class SiteCollector(Collector):
                 or is_idle
                 or is_repeat
                 or key in self._running
-                or len(self._running) >= MAX_RUNNING
+                or len(self._running) + len(due) >= MAX_RUNNING
             ):
                 continue
             self._events[key] = events
-            self._running[key] = future = Future[ProbeResult]()
-            arguments = (future, target, pids, history)
-            threading.Thread(target=self._probe, args=arguments, daemon=True).start()
-            started.append(future)
-            if time.monotonic() < traced_until_s:
-                self._trace(target, future, context)
-        return started
+            due.append(key)
+        return due
 
     def _symptoms(self, target: Target, context: CheckContext) -> object:
         """Return a value that changes with a failed request, a new exception or a change."""
@@ -356,8 +377,10 @@ class SiteCollector(Collector):
             history.was_complete = False  # Otherwise only a page could end an outage.
         return ingress_result(target, probe, has_served=history.was_complete)
 
-    def _record(self, context: CheckContext, pids: Mapping[str, Sequence[int]]) -> None:
-        for key in [key for key, it in self._running.items() if it.done()]:
+    def _record(
+        self, finished: Sequence[str], context: CheckContext, pids: Mapping[str, Sequence[int]]
+    ) -> None:
+        for key in finished:
             future, target = self._running.pop(key), self._targets.get(key)
             if target is None:
                 continue
@@ -420,10 +443,7 @@ class SiteCollector(Collector):
 
     def _health(self, site: Site, context: CheckContext) -> SiteHealth:
         health = site_health(site, self._counted(site, once=context.once), once=context.once)
-        uptime, logged = (
-            self._memory.uptime[site.name],
-            self._visits.findings if self._visits else (),
-        )
+        uptime, logged = self._memory.uptime[site.name], self._logged
         if health.has_worked:
             self._memory.worked[site.name] = context.now_ms
         if site.proxy in self._denied:
@@ -436,17 +456,14 @@ class SiteCollector(Collector):
             uptime.add(context.now_ms, is_up=health.state is Availability.UP and not failure)
         elif uptime.at_ms:
             uptime.at_ms = context.now_ms
-        counts = self._traffic.site_requests if self._traffic else {}
+        counts = self._traffic.site_requests if self._traffic and not self._are_logs_late else {}
         requests, failed = counts.get(site.name, (None, 0))
         permille = uptime.permille if is_known else None
         return replace(health, availability_permille=permille, requests=requests, failed=failed)
 
     def _with_doubts(self, sites: Sequence[SiteHealth]) -> Iterator[SiteHealth]:
         """Mark the sites that may have the failed requests which no site's probe explains."""
-        logged, pairs = (
-            self._visits.findings if self._visits else (),
-            list(zip(self._pages, sites, strict=True)),
-        )
+        logged, pairs = self._logged, list(zip(self._pages, sites, strict=True))
         explained = {
             site.proxy
             for site, it in pairs

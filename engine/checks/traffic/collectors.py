@@ -47,6 +47,7 @@ from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
 from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_upstream
 from engine.checks.traffic.visited_pages import VisitedPage, VisitedPages
+from engine.host import kernel
 from engine.topology.model import SystemMap
 
 MAX_LINES_PER_RUN = 10_000
@@ -711,7 +712,7 @@ class TrafficCollector(Collector):
                 and not (is_named or any(it.has_format for it in streams))
             ):
                 yield from unlogged_sites(name, self._map.sites, self.checks)
-            if found.denied and not found.denied.startswith("/proc/") and self._has_log(name):
+            if found.denied and not kernel.is_virtual(found.denied) and self._has_log(name):
                 yield CollectorStatus(
                     name=f"access log {found.denied}",
                     checks=self.checks,

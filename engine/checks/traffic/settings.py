@@ -17,7 +17,7 @@ class AccessLogConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Require an absolute path."""
         if not self.path.startswith("/") or "\0" in self.path:
             raise ValueError(
-                f"path: {self.path!r} is not an absolute path. Use one like /var/log/nginx/access.log"
+                f"path: {self.path!r} is not an absolute path. Use one like /var/log/shop/access.log"
             )
 
 

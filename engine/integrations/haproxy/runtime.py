@@ -7,12 +7,12 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.host.read import proc
 from engine.checks.traffic.read.processes import process_tree, web_server_of
 from engine.checks.traffic_readings import ProxyServer
 from engine.host.effects import ConnectionTest
 from engine.host.local import HOST, Endpoint
-from engine.host.processes import path_in_root, status_numbers
+from engine.host.processes import path_in_root, proc_link, status_numbers
+from engine.host.readings import reading
 from engine.topology.proxy.read import config_of_processes
 
 TIMEOUT_S = 2.0
@@ -46,7 +46,7 @@ def admin_socket(pids: Sequence[int]) -> str:
     if not path:
         return ""
     # HAProxy opens the socket before it enters its chroot.
-    is_on_host = proc.link(f"/proc/{pids[0]}/ns/mnt") == proc.link("/proc/self/ns/mnt")
+    is_on_host = proc_link(pids[0], "ns/mnt") == proc_link("self", "ns/mnt")
     candidates = (path_in_root(pids[0], path), *([path] if is_on_host else []))
     return next((it for it in candidates if _is_answered_by(it, tree)), "")
 
@@ -59,6 +59,7 @@ def _is_answered_by(path: str, pids: Sequence[int]) -> bool:
     return False
 
 
+@reading("haproxy.command")
 def send_command(path: str, command: str) -> str:
     """Send one command to the runtime socket, and return the reply. Raise ``OSError`` on failure."""
     with HOST.connect(ConnectionTest.STATUS_SOCKET, Endpoint(path=path), TIMEOUT_S) as connection:

@@ -8,14 +8,12 @@ from typing import NamedTuple
 
 from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.checks.host.read import proc
-from engine.host.processes import proc_text, process_tree
+from engine.host.processes import proc_link, proc_text, process_tree
 from engine.host.users import process_user
-from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
-from engine.remediation.resources.bindings import LocalBinding
+from engine.remediation.resources.bindings import LocalBinding, Systemd
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
 from engine.remediation.restore.validation import passes_test
 
@@ -104,7 +102,7 @@ class Reload:
 def _server_process(main: int) -> _ServerProcess | None:
     """Return the first process of a known server below ``main``, which may be a wrapper."""
     for pid in process_tree(main, max_depth=3):
-        program = proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")
+        program = proc_link(pid, "exe").removesuffix(" (deleted)")
         if server := server_of(Path(program).name):
             # nginx replaces its arguments by one line.
             words = proc_text(pid, "cmdline").replace("\0", " ").split()

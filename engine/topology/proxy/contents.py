@@ -1,17 +1,18 @@
 """Finds out whether a directory that a proxy serves holds some kind of file. Only names are read."""
 
-import os
 import posixpath
 import re
 import time
 from collections import deque
-from itertools import islice
 from pathlib import Path
 from threading import Lock
 from typing import NamedTuple
 
+from engine.host import clock, files
+from engine.host.config_files import resolve_below
+from engine.host.readings import current_host, reading
 from engine.topology.proxy.directives import FileQuery
-from engine.topology.proxy.files import CLOCK_TICK_NS, ConfigFiles
+from engine.topology.proxy.files import CLOCK_TICK_NS
 
 MAX_ENTRIES = 5_000
 """The limit for one search. It reads the upper levels first, where applications have their scripts."""
@@ -31,7 +32,7 @@ class _Search(NamedTuple):
 
 
 _searches: dict[tuple[object, FileQuery], _Search] = {}
-"""By file system and query, so that a restart of the proxy keeps them. The oldest comes first."""
+"""By host, file system and query, so that a restart of the proxy keeps them. The oldest comes first."""
 _searches_lock = Lock()
 
 
@@ -40,7 +41,7 @@ class ServedContents:
 
     def __init__(self, root: Path) -> None:
         """Search below ``root``, at which absolute paths and links start."""
-        self._root, self._files = root, ConfigFiles(root)
+        self._root = root
         self._results: dict[FileQuery, bool | None] = {}
 
     def holds(self, query: FileQuery) -> bool | None:
@@ -55,19 +56,22 @@ class ServedContents:
 
     def _cached(self, query: FileQuery) -> bool | None:
         try:
-            root = self._root.stat()
-            key = (os.path.realpath(self._root), root.st_dev, root.st_ino), query
+            root = files.status(self._root)
+            key = (current_host(), files.real_path(self._root), root.st_dev, root.st_ino), query
         except OSError:
             return None
-        now_s, changed_ns = time.monotonic(), self._changed_ns(query.directory)
+        now_s, changed_ns = clock.monotonic_s(), self._changed_ns(query.directory)
         with _searches_lock:
             last = _searches.get(key)
         if last and now_s - last.at_s < SEARCH_AGAIN_S and last.changed_ns == changed_ns:
             return last.result
-        result = self._search(query)
+        try:
+            result = self._search(self._root, query)
+        except OSError:
+            return None
         if not result and last and last.result and now_s - last.at_s < REMEMBER_S:
             return True
-        is_settled = abs(time.time_ns() - changed_ns) > CLOCK_TICK_NS
+        is_settled = abs(clock.time_ns() - changed_ns) > CLOCK_TICK_NS
         with _searches_lock:
             _searches.pop(key, None)
             _searches[key] = _Search(result, changed_ns if is_settled else -1, now_s)
@@ -77,11 +81,13 @@ class ServedContents:
 
     def _changed_ns(self, directory: str) -> int:
         try:
-            return self._files.resolve(directory).stat().st_ctime_ns
+            return files.status(resolve_below(self._root, directory)).st_ctime_ns
         except (OSError, ValueError):
             return 0
 
-    def _search(self, query: FileQuery) -> bool | None:
+    @reading("config.served_files")
+    def _search(self, root: Path, query: FileQuery) -> bool | None:
+        """Search in one reading, so that a recording has none of a site's file names."""
         if not query.directory.startswith("/"):
             return None
         pending, left, is_complete = deque([query.directory]), MAX_ENTRIES, True
@@ -91,10 +97,8 @@ class ServedContents:
                 return None
             path = pending.popleft()
             try:
-                with os.scandir(self._files.resolve(path)) as listing:
-                    entries = {
-                        it.name: it.is_file(follow_symlinks=False) for it in islice(listing, left)
-                    }
+                listing = files.entries(resolve_below(root, path), left)
+                entries = {it.name: it.is_file for it in listing}
             except NotADirectoryError:  # An alias or a link may name a single file.
                 if re.fullmatch(query.names, posixpath.basename(path)):
                     return True

@@ -1,19 +1,16 @@
 """Reads configuration files as a process sees them, which may be in a container."""
 
-import errno
-import os
 import posixpath
-import time
 from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
-from itertools import islice
 from pathlib import Path
 
 from engine.core.codec import Malformed
+from engine.host import clock, files
+from engine.host.config_files import read_unnoticed, resolve_below
 
 MAX_PATHS, MAX_BYTES = 10_000, 4 << 20
 """The limits for one configuration. A file counts each time that it is included."""
-MAX_LINKS = 40
 CLOCK_TICK_NS = 20_000_000
 """Two edits within this time can give a file the same timestamp."""
 
@@ -31,7 +28,7 @@ class ConfigFiles:
         self.read: list[str] = []
         self.problems: list[str] = []
         self._stamps: dict[str, tuple[int, ...]] = {}
-        self._started_ns = time.time_ns()
+        self._started_ns = clock.time_ns()
 
     def is_current(self) -> bool:
         """Check whether all files and directories that were consulted are unchanged."""
@@ -42,7 +39,7 @@ class ConfigFiles:
 
     def _stamp(self, path: str) -> tuple[int, ...]:
         try:
-            found = self.resolve(path).stat()
+            found = files.status(self.resolve(path))
         except (OSError, ValueError):
             return (0,)
         return found.st_ctime_ns, found.st_mtime_ns, found.st_dev, found.st_ino, found.st_size
@@ -56,7 +53,7 @@ class ConfigFiles:
     def is_file(self, path: str) -> bool:
         """Check whether ``path`` is a visible regular file."""
         try:
-            return self._watch(path).is_file()
+            return files.is_file(self._watch(path))
         except (OSError, ValueError):
             return False
 
@@ -68,7 +65,7 @@ class ConfigFiles:
         """
         for path in self._matches(pattern):
             try:
-                data = self._content(path)
+                data = read_unnoticed(self.resolve(path), MAX_BYTES + 1)
             except (OSError, ValueError) as error:
                 self._report(pattern, path, error)
                 continue
@@ -112,27 +109,14 @@ class ConfigFiles:
         steps = path.split("/")
         for index, step in enumerate(steps):
             if _is_pattern(step):
-                with os.scandir(self._watch("/".join(steps[:index]))) as entries:
-                    names = [it.name for it in islice(entries, MAX_PATHS)]
+                entries = files.entries(self._watch("/".join(steps[:index])), MAX_PATHS)
+                names = [it.name for it in entries]
                 return [
                     "/".join((*steps[:index], it, *steps[index + 1 :]))
                     for it in names
                     if fnmatchcase(it, step) and not it.startswith(".") and not _is_pattern(it)
                 ]
-        return [posixpath.join(path, "*")] if self._watch(path).is_dir() else None
-
-    def _content(self, path: str) -> bytes:
-        # Opening a device or a pipe can have effects, so the type is checked on a mere handle.
-        handle = os.open(self.resolve(path), os.O_PATH | os.O_NOFOLLOW)
-        try:
-            pinned = Path(f"/proc/self/fd/{handle}")
-            if not pinned.is_file():
-                raise OSError(errno.EINVAL, "it is not a regular file")
-            with open(pinned, "rb", opener=_open_unnoticed) as file:
-                # The kernel's own files have the size 0, and some of them block a reader.
-                return file.read(min(os.fstat(handle).st_size, MAX_BYTES + 1))
-        finally:
-            os.close(handle)
+        return [posixpath.join(path, "*")] if files.is_directory(self._watch(path)) else None
 
     def resolve(self, path: str) -> Path:
         """Return where ``path`` is visible from this process.
@@ -140,30 +124,7 @@ class ConfigFiles:
         Raises:
             OSError: The links form a loop, or a directory cannot be searched.
         """
-        current, steps, links = self._root, path.split("/")[::-1], 0
-        while steps:
-            step = steps.pop()
-            if step in ("", "."):
-                continue
-            if step == "..":
-                current = current if current == self._root else current.parent
-            elif (current / step).is_symlink():
-                if (links := links + 1) > MAX_LINKS:
-                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
-                target = (current / step).readlink()
-                steps += str(target).split("/")[::-1]
-                current = self._root if target.is_absolute() else current
-            else:
-                current /= step
-        return current
-
-
-def _open_unnoticed(path: str, flags: int) -> int:
-    """Keep the access time, by which the change log tells whether a service has loaded an edit."""
-    try:
-        return os.open(path, flags | os.O_NOATIME)
-    except PermissionError:
-        return os.open(path, flags)
+        return resolve_below(self._root, path)
 
 
 def _is_pattern(path: str) -> bool:

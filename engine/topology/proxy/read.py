@@ -8,6 +8,9 @@ from threading import Lock
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
+from engine.host.files import read_bytes, read_link
+from engine.host.processes import proc_path
+from engine.host.readings import current_host
 from engine.topology.proxy.containers import ContainerList
 from engine.topology.proxy.contents import ServedContents
 from engine.topology.proxy.directives import MAX_DEPTH, ConfigSource
@@ -17,14 +20,14 @@ from engine.topology.proxy.programs import UNSUPPORTED_SERVERS, program_named
 
 MAX_CACHED = 64
 _cache: dict[object, tuple[ConfigFiles, ContainerList, ServedContents, ProxyConfig]] = {}
-"""The least recently used configuration comes first."""
+"""The least recently used configuration comes first. A recording has entries of its own."""
 _cache_lock = Lock()
 
 
 def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
     """Return the configuration of the first reverse proxy among ``pids``, or an empty one."""
     unsupported = ""
-    for process in (Path(f"/proc/{it}") for it in pids):
+    for process in (Path(proc_path(it)) for it in pids):
         try:
             program = _text(process / "comm").strip()
             if program_named(program) is None:
@@ -32,8 +35,8 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
                 continue
             words = _text(process / "cmdline").split("\0")
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
-            directory = str((process / "cwd").readlink())
-            jail = (process / "root").readlink()
+            directory = read_link(str(process / "cwd"))
+            jail = Path(read_link(str(process / "root")))
         except PermissionError:
             return ProxyConfig(
                 problems=("Only root can locate the files of another user's proxy.",)
@@ -61,11 +64,11 @@ def read_config(
     """Read the files below ``root`` of a ``program`` that was started with ``words`` in ``directory``."""
     if words and words[0].startswith("nginx: "):  # nginx joins its arguments into one title.
         words = words[0].split()
-    key = (program, tuple(words), directory, frozenset(environment.items()), root)
+    key = (current_host(), program, tuple(words), directory, frozenset(environment.items()), root)
     with _cache_lock:
         entry = _cache.get(key)
     if entry is None or not all(it.is_current() for it in entry[:3]):
-        containers = ContainerList(files := ConfigFiles(root))
+        containers = ContainerList(files := ConfigFiles(root), "traefik.")
         source = ConfigSource(
             (), files.include, words, environment, directory, files.find, containers.read
         )
@@ -96,4 +99,4 @@ def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
 
 
 def _text(path: Path) -> str:
-    return os.fsdecode(path.read_bytes())
+    return os.fsdecode(read_bytes(str(path)))

@@ -1,14 +1,12 @@
 """Reads everything that the map needs about the services of this machine."""
 
-import os
 from collections.abc import Collection, Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.mapping.read.containers import ContainerAddresses, read_container_addresses
+from engine.checks.mapping.read.containers import read_container_addresses
 from engine.checks.mapping.read.settings import (
     NameCache,
     read_hosts_file,
@@ -16,8 +14,11 @@ from engine.checks.mapping.read.settings import (
     read_own_sockets,
 )
 from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, socket_ids
+from engine.host.identity import own_pid
 from engine.host.processes import network_of, process_tree
+from engine.host.visibility import is_hidden
 from engine.topology.model import Instance, Service
+from engine.topology.proxy.containers import ContainerAddresses
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.readings import Network, ServiceReading
@@ -90,7 +91,7 @@ class ServiceReader:
             if 0 <= now_ms - it.at_ms < SETTINGS_KEPT_MS
         }
         return [self._read(it, current, earlier, now_ms) for it in services], current.table(
-            os.getpid()
+            own_pid()
         ).network
 
     def _read(
@@ -134,7 +135,7 @@ class ServiceReader:
             mentions=settings.mentions if is_client else frozenset(),
             named_sockets=settings.own_sockets if is_client else frozenset(),
             proxy=proxy,
-            error=_NEEDS_ROOT if _is_hidden(pid) else "",
+            error=_NEEDS_ROOT if is_hidden(pid) else "",
         )
         upstreams = reading.upstreams
         # A name is looked up only if it may explain a connection to another machine.
@@ -150,11 +151,3 @@ class ServiceReader:
             resolved=resolved | settings.hosts_file,
             socket_ids=socket_ids(pid, (*used, *(it.address for it in listeners))),
         )
-
-
-def _is_hidden(pid: int) -> bool:
-    try:
-        Path(f"/proc/{pid}/cwd").readlink()
-    except OSError as error:
-        return isinstance(error, PermissionError)
-    return False

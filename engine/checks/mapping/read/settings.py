@@ -10,8 +10,10 @@ from pathlib import Path
 
 from engine.core.codec import Malformed
 from engine.core.net.host_names import is_address
+from engine.host.files import read_link
 from engine.host.local import HOST
-from engine.host.processes import proc_text, status_numbers
+from engine.host.processes import proc_path, proc_text, root_of, status_numbers
+from engine.host.readings import as_strand, reading
 from engine.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import Address
@@ -36,7 +38,7 @@ def read_mentions(pid: int) -> frozenset[Address]:
     lines += proc_text(pid, "cmdline").split("\0")
     named = [found[0] for it in lines if (found := _FILE.search(it[:512]))]
     with suppress(OSError):
-        directory = str(Path(f"/proc/{pid}/cwd").readlink())
+        directory = read_link(proc_path(pid, "cwd"))
         lines += _lines(pid, (posixpath.join(directory, it) for it in (".env", *named[:MAX_FILES])))
     return mentioned_addresses(lines)
 
@@ -54,8 +56,8 @@ def read_own_sockets(pid: int, service: str) -> frozenset[Address]:
     if not _DIRECTORY_NAME.fullmatch(service):
         return frozenset()
     try:
-        directory = str(Path(f"/proc/{pid}/cwd").readlink())
-        found = ConfigFiles(Path(f"/proc/{pid}/root")).find(f"{SETTINGS_DIRECTORY}/{service}/*.*")
+        directory = read_link(proc_path(pid, "cwd"))
+        found = ConfigFiles(Path(root_of(pid))).find(f"{SETTINGS_DIRECTORY}/{service}/*.*")
     except (OSError, Malformed):
         return frozenset()
     # A subdirectory may hold files that are only available, such as those of disabled modules.
@@ -74,7 +76,7 @@ def read_hosts_file(pid: int) -> dict[str, tuple[str, ...]]:
 
 
 def _lines(pid: int, paths: Iterable[str]) -> list[str]:
-    files, lines = ConfigFiles(Path(f"/proc/{pid}/root")), list[str]()
+    files, lines = ConfigFiles(Path(root_of(pid))), list[str]()
     with suppress(Malformed):
         for path in filter(files.is_file, paths):
             lines += (
@@ -93,6 +95,13 @@ class NameCache:
 
     def resolve(self, hosts: Collection[str], *, bare: bool = False) -> dict[str, tuple[str, ...]]:
         """Return the known addresses of ``hosts`` after a short wait. Names without a dot need ``bare``."""
+        with suppress(OSError):
+            return self._resolve(sorted(hosts), bare=bare) if hosts else {}
+        return {}
+
+    @reading("test.names")
+    def _resolve(self, hosts: list[str], *, bare: bool) -> dict[str, tuple[str, ...]]:
+        """Look the names up in one reading, because the result depends on which lookups end in time."""
         now_s = time.monotonic()
         if len(self._asked_s) > MAX_NAMES:
             self._asked_s, self._addresses = {}, {}
@@ -105,9 +114,9 @@ class NameCache:
         ]
         for name in due[: MAX_LOOKUPS - len(self._lookups)]:
             self._asked_s[name] = now_s
-            self._lookups.append(
-                lookup := threading.Thread(target=self._look_up, args=(name,), daemon=True)
-            )
+            look_up = as_strand("lookup", self._look_up)
+            lookup = threading.Thread(target=look_up, args=(name,), daemon=True)
+            self._lookups.append(lookup)
             lookup.start()
             lookup.join(max(0, now_s + LOOKUP_WAIT_S - time.monotonic()))
         return {it: found for it in hosts if (found := self._addresses.get(it))}

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
-from pathlib import Path
 from typing import NamedTuple
 
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.core.procfs.tcp import TcpState
+from engine.host import files
 from engine.host.processes import (
     local_addresses,
     network_of,
@@ -90,6 +90,6 @@ def socket_ids(pid: int, addresses: Iterable[Address]) -> dict[str, str]:
     found = {}
     for path in {it.path for it in addresses if it.path}:
         with suppress(OSError, ValueError):
-            status = Path(path_in_root(pid, path)).lstat()
+            status = files.status(path_in_root(pid, path), follow=False)
             found[path] = f"{status.st_dev}:{status.st_ino}"
     return found

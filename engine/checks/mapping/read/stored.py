@@ -9,6 +9,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import replace_file
+from engine.host.readings import reading
 
 MAX_BYTES = 16 << 20
 SAVE_INTERVAL_MS = 600_000
@@ -28,9 +29,7 @@ class StoredValue(Generic[T]):
         """Return the stored value, or an empty one."""
         with suppress(OSError, Malformed, ValueError):
             if self._path is not None:
-                return msgspec.json.decode(
-                    read_bounded_bytes(self._path, MAX_BYTES, ""), type=self._kind
-                )
+                return msgspec.json.decode(_read(self._path), type=self._kind)
         return self._kind()
 
     def save(self, value: T, essentials: object, now_ms: int) -> None:
@@ -43,3 +42,8 @@ class StoredValue(Generic[T]):
                 self._path.parent.mkdir(0o700, parents=True, exist_ok=True)
                 replace_file(self._path, msgspec.json.encode(value), mode=0o600)
                 self._essentials, self._saved_ms = essentials, now_ms
+
+
+@reading("state.learned", classes=(Malformed,))
+def _read(path: Path) -> bytes:
+    return read_bounded_bytes(path, MAX_BYTES, "")

@@ -3,7 +3,6 @@
 import errno
 import os
 import socket
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 
@@ -13,11 +12,14 @@ from engine.checks.sites.error_pages import MAX_BODY_BYTES
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
 from engine.core.net.host_names import is_address
+from engine.host import clock
 from engine.host.effects import ConnectionTest
 from engine.host.http_exchange import PageRequest, failure_reason
 from engine.host.http_messages import ExchangeFault, PageReply
+from engine.host.identity import own_pid
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, path_in_root
+from engine.host.readings import reading
 from engine.topology.proxy.model import Address
 
 TIMEOUT_S = 10.0
@@ -37,7 +39,7 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
     Raises:
         PermissionError: The proxy's network namespace cannot be entered.
     """
-    began_s, site = time.monotonic(), target.site
+    began_s, site = clock.monotonic_s(), target.site
     if target.why_unchecked:
         if error := _connection_error(site.address or Address(), network_pid):
             return ProbeResult(os.strerror(error).lower(), is_failure=True, is_connected=False)
@@ -53,7 +55,7 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
                 return _send(target, fetch, network_pid, limit_s)
             return PageReply()
         reply = _send(target, fetch, network_pid, max(0.001, began_s + timeout_s - ended_s))
-        ended_s = time.monotonic()
+        ended_s = clock.monotonic_s()
         is_late = reply.fault is ExchangeFault.TIMEOUT
         return reply._replace(error=f"no response in {timeout_s:g} s") if is_late else reply
 
@@ -65,7 +67,7 @@ def _send(target: PageTarget, fetch: Fetch, network_pid: int, timeout_s: float) 
     reply = PageReply(error="host name not resolved", is_connected=False)
     has_preamble = target.site.has_proxy_protocol and not fetch.is_direct
     for found in _endpoints(fetch.address, network_pid):
-        path = found.path and path_in_root(network_pid or os.getpid(), found.path)
+        path = found.path and path_in_root(network_pid or own_pid(), found.path)
         request = PageRequest(
             Endpoint(path=path) if path else found,
             fetch.target,
@@ -133,16 +135,9 @@ def probe_port(
     Raises:
         PermissionError: The service's network namespace cannot be entered.
     """
-    greeting, must_greet = b"", has_greeted or target.address.port in GREETING_PORTS
+    must_greet = has_greeted or target.address.port in GREETING_PORTS
     try:
-        with _connect(target.address, network_pid, timeout_s) as link, suppress(OSError):
-            link.settimeout(timeout_s if must_greet else min(timeout_s, FIRST_GREETING_S))
-            greeting = link.recv(512)
-            # A mail server may block a client that interrupts a greeting of several lines.
-            for start, goodbye in _GOODBYES.items():
-                if greeting.startswith(start + b" "):
-                    link.sendall(goodbye)
-                    link.recv(512)
+        greeting = _read_greeting(target.address, network_pid, timeout_s, must_greet=must_greet)
     except PermissionError:
         raise
     except OSError as error:
@@ -154,6 +149,22 @@ def probe_port(
         f"it greets with the error {code.decode()}" if code.isdigit() else "no greeting",
         is_missing=True,
     )
+
+
+@reading("test.greeting")
+def _read_greeting(
+    address: Address, network_pid: int, timeout_s: float, *, must_greet: bool
+) -> bytes:
+    greeting = b""
+    with _connect(address, network_pid, timeout_s) as link, suppress(OSError):
+        link.settimeout(timeout_s if must_greet else min(timeout_s, FIRST_GREETING_S))
+        greeting = link.recv(512)
+        # A mail server may block a client that interrupts a greeting of several lines.
+        for start, goodbye in _GOODBYES.items():
+            if greeting.startswith(start + b" "):
+                link.sendall(goodbye)
+                link.recv(512)
+    return greeting
 
 
 def _connect(address: Address, network_pid: int, timeout_s: float) -> socket.socket:

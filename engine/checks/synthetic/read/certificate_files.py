@@ -2,20 +2,18 @@
 
 import re
 import shlex
-import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import lru_cache
-from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.fix_readings import CertificateFix, CertificateSource
-from engine.checks.host.read import proc
 from engine.checks.synthetic.certificates import Certificate, can_replace
 from engine.checks.synthetic.read.tls import parse_certificates
+from engine.host.files import glob, is_link, real_path, regular_text, which
 from engine.host.processes import path_in_root
 
 CERTBOT_DIRECTORY = Path("/etc/letsencrypt")
@@ -81,7 +79,7 @@ def find_replacement(
         command = shlex.join(renewal_command(lineage))
         return remedy(CertificateSource.CERTBOT, "", text, command)._replace(lineage=lineage)
     path = holders[0]
-    is_plain = len(holders) == 1 and not target.containers and not Path(path).is_symlink()
+    is_plain = len(holders) == 1 and not target.containers and not is_link(path)
     if is_plain and leaf.not_after_ms < now_ms and earlier and fits(earlier):
         if "PRIVATE KEY" in texts[path]:
             return None
@@ -95,10 +93,14 @@ def find_replacement(
 def _read(target: ServiceTarget, files: ServiceFiles) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each certificate file and key file of a service."""
     for name in files.certificates[:MAX_FILES]:
-        with suppress(OSError, RuntimeError):
+        with suppress(OSError):
             is_inside = target.containers and target.pids
-            path = path_in_root(target.pids[0], name) if is_inside else str(Path(name).resolve())
-            yield name, proc.read_regular(path)
+            path = path_in_root(target.pids[0], name) if is_inside else real_path(name)
+            yield name, _text(path)
+
+
+def _text(path: str) -> str:
+    return regular_text(path, follow=False) or ""
 
 
 def _has_key(certificate: Certificate, texts: Mapping[str, str]) -> bool:
@@ -121,16 +123,16 @@ def _certbot_lineage(leaf: Certificate) -> str:
     """Return the name under which an installed certbot can renew ``leaf`` unattended, or ""."""
     if not certbot_program():
         return ""
-    for file in islice(CERTBOT_DIRECTORY.glob("renewal/*.conf"), MAX_RENEWAL_FILES):
-        settings = dict(_SETTING.findall(proc.read_regular(str(file))))
+    for file in glob(CERTBOT_DIRECTORY / "renewal/*.conf", MAX_RENEWAL_FILES):
+        settings = dict(_SETTING.findall(_text(file)))
         needs_person = settings.get("authenticator") == "manual" and not settings.get(
             "manual_auth_hook"
         )
         if needs_person or settings.get("autorenew") == "False" or "cert" not in settings:
             continue
-        text = proc.read_regular(str(Path(settings["cert"]).resolve()))
+        text = _text(real_path(settings["cert"]))
         if _fingerprint(text) == leaf.fingerprint:
-            return file.stem
+            return Path(file).stem
     return ""
 
 
@@ -141,7 +143,7 @@ def _fingerprint(pem: str) -> str:
 
 def certbot_program() -> str:
     """Return the path of certbot, or "" if it is not installed."""
-    return shutil.which("certbot") or shutil.which("certbot", path="/snap/bin") or ""
+    return which("certbot") or which("certbot", "/snap/bin") or ""
 
 
 def renewal_command(lineage: str) -> tuple[str, ...]:

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 
 from msgspec.structs import replace
 
@@ -20,7 +19,9 @@ from engine.checks.synthetic.read.http import HttpSession
 from engine.checks.synthetic.read.sites import tls_sites
 from engine.checks.synthetic.settings import origin_of
 from engine.core.net.host_names import is_address
+from engine.host import clock, readings
 from engine.host.http_exchange import client_context, failure_reason
+from engine.host.waits import has_passed
 
 MAX_ENDPOINTS = 1_000
 MAX_READS_PER_RUN = 64
@@ -93,7 +94,7 @@ class CertificateCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the certificates of the servers that are due for a check, and return findings for all known ones."""
-        deadline = time.monotonic() + READ_BUDGET_S
+        deadline = clock.monotonic_s() + READ_BUDGET_S
         self._find_endpoints(context)
         self._list_endpoints()
         self._notice_changes(context)
@@ -205,12 +206,13 @@ class CertificateCollector(Collector):
     ) -> None:
         """Read the configured endpoints, then those that have waited longest. The rest stay due."""
         ordered = sorted(endpoints, key=lambda it: (it.is_discovered, self._readings[it].tried_ms))
-        read = partial(self._read, now_ms=context.now_ms, deadline=deadline)
+        chosen = ordered if context.once else ordered[:MAX_READS_PER_RUN]
+        reads = [readings.as_strand(str(it), self._read) for it in range(len(chosen))]
         with ThreadPoolExecutor(8) as pool:
-            list(pool.map(read, ordered if context.once else ordered[:MAX_READS_PER_RUN]))
+            list(pool.map(lambda read, it: read(it, context.now_ms, deadline), reads, chosen))
 
     def _read(self, endpoint: TlsEndpoint, now_ms: int, deadline: float) -> None:
-        if time.monotonic() >= deadline:
+        if has_passed(deadline):
             return
         reading = self._readings[endpoint]
         reading.tried_ms = now_ms
@@ -342,6 +344,7 @@ def _with_fix(
     return replace(served, fix=remedy.fix)
 
 
+@readings.reading("test.https_redirect", classes=(StepError,))
 def _https_redirect(site: TlsEndpoint) -> TlsEndpoint | None:
     """Return the HTTPS server of the same site to which a plain HTTP ``site`` redirects, or None."""
     name = site.server_name or site.host

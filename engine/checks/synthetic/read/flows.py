@@ -1,7 +1,6 @@
 """The collector that runs one multi-step flow."""
 
 import hashlib
-import os
 import ssl  # noqa: TC003
 import time
 from contextlib import suppress
@@ -22,7 +21,9 @@ from engine.checks.synthetic.settings import (
 )
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
+from engine.host import clock, files, identity
 from engine.host.http_exchange import client_context
+from engine.host.readings import reading
 
 RETRY_DELAY_S = 5.0
 """The wait before a failed flow is repeated. A restart of a service usually ends within it."""
@@ -59,10 +60,10 @@ class FlowCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Run the flow, and return a finding if it fails twice."""
         if self._run() is not None:
-            time.sleep(self._retry_delay_s)
+            clock.sleep(self._retry_delay_s)
             self._tls = None  # ca_file may have changed.
             if (failure := self._run()) is not None:
-                is_recorded = self._marker is not None and self._marker.exists()
+                is_recorded = self._marker is not None and files.exists(self._marker)
                 has_succeeded = self._has_succeeded or is_recorded or context.once
                 finding = flows.flow_finding(
                     self._flow, self.service, *failure, has_succeeded=has_succeeded
@@ -75,8 +76,12 @@ class FlowCollector(Collector):
         self._has_succeeded = True
         return CollectorResult()
 
+    @reading("test.flow", key=lambda self: self.name, classes=(CheckUnavailableError,))
     def _run(self) -> tuple[int, str] | None:
-        """Run the flow's steps. Return the first failed step's number and the reason, or None if all succeed."""
+        """Run the flow's steps. Return the first failed step's number and the reason, or None if all succeed.
+
+        The whole flow is one reading, so that no secret, cookie or response enters a recording.
+        """
         flow, origin = self._flow, origin_of(self._flow.url)
         values = {name: _secret(name, it) for name, it in flow.secrets.items()}
         try:
@@ -106,11 +111,11 @@ class FlowCollector(Collector):
 
 
 def _secret(name: str, source: SecretConfig) -> str:
-    value = os.environ.get(source.env, "")
+    value = identity.own_variable(source.env)
     if source.file:
         path = Path(source.file)
         try:
-            if path.stat().st_mode & 0o077:
+            if files.status(path).st_mode & 0o077:
                 raise CheckUnavailableError(f"Other users can read {path}. Run: chmod 600 {path}")
             value = read_bounded_text(path, MAX_SECRET_BYTES, "keep one value in it").rstrip("\n")
         except (OSError, Malformed) as error:

@@ -1,10 +1,7 @@
 """The collectors of heartbeats: the receiver of pings, and the reader of the files that a job writes."""
 
-import glob
-import os
 import stat
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import accumulate, islice
@@ -22,6 +19,8 @@ from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.token import load_or_create_token
+from engine.host import clock, identity
+from engine.host import files as host_files
 
 SECRET_FILE, STATE_FILE = "heartbeats.token", "heartbeats.json"
 SAVE_INTERVAL_MS = 60_000
@@ -63,7 +62,7 @@ class PingCollector(Collector):
         jobs: Sequence[HeartbeatConfig],
         listen: str,
         state_dir: Path,
-        now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
+        now_ms: Callable[[], int] = lambda: clock.time_ns() // 1_000_000,
     ) -> None:
         """Receive the pings of ``jobs`` at the address ``listen``, and store them in ``state_dir``."""
         self._jobs = jobs
@@ -109,7 +108,7 @@ class PingCollector(Collector):
         except (OSError, Malformed) as error:
             raise CheckUnavailableError(f"The heartbeat URLs cannot be created: {error}") from None
         self._names = {heartbeats.ping_path(secret, it.name): it.name for it in self._jobs}
-        serve = PingServer if os.geteuid() else PingProcess
+        serve = PingProcess if identity.is_root() else PingServer
         try:
             self._server = serve(host_and_port("heartbeat_listen", self._listen), self._ping)
         except OSError as error:
@@ -172,12 +171,14 @@ class JobFileCollector(Collector):
         """Return a finding if the newest matching file is too old, or if there is none."""
         job = self._job
         with suppress(FileNotFoundError):
-            os.scandir(heartbeats.fixed_directory(job.files)).close()  # glob hides denied access.
-        paths = list(islice(glob.iglob(job.files), MAX_FILES + 1))  # noqa: PTH207
+            host_files.entries(
+                heartbeats.fixed_directory(job.files), 0
+            )  # glob hides denied access.
+        paths = host_files.glob(job.files, MAX_FILES + 1)
         files: list[tuple[int, str]] = []
         for path in paths:
             with suppress(FileNotFoundError):
-                status = Path(path).stat()
+                status = host_files.status(path)
                 modified_ms = status.st_mtime_ns // 1_000_000
                 if modified_ms <= context.now_ms + MAX_FUTURE_MS:
                     files.append((modified_ms, path))
@@ -202,15 +203,15 @@ def _newest_contents(
     for _, path in sorted(matches, reverse=True):
         directories, files = [path], list[tuple[int, str, int]]()
         for directory in directories:
-            with suppress(OSError), os.scandir(directory) as entries:
-                for entry in islice(entries, entries_left):
+            with suppress(OSError):
+                for name in host_files.names(directory, entries_left):
                     entries_left -= 1
-                    status = entry.stat(follow_symlinks=False)
+                    status = host_files.status(entry := str(Path(directory, name)), follow=False)
                     modified_ms = status.st_mtime_ns // 1_000_000
                     if stat.S_ISDIR(status.st_mode):
-                        directories.append(entry.path)
+                        directories.append(entry)
                     elif stat.S_ISREG(status.st_mode) and modified_ms <= now_ms + MAX_FUTURE_MS:
-                        files.append((modified_ms, entry.path, status.st_size))
+                        files.append((modified_ms, entry, status.st_size))
         # A job that fails still writes its log.
         files = sorted((it for it in files if not it[1].endswith(_BY_PRODUCTS)), reverse=True)
         totals = zip(files, accumulate(it[2] for it in files), strict=True)
@@ -231,9 +232,11 @@ def _has_size(path: str, min_bytes: int) -> bool:
                 "Lower it, or name a file that the job writes last."
             )
         try:
-            status = entry.stat(follow_symlinks=index == 0)
+            status = host_files.status(entry, follow=index == 0)
             if stat.S_ISDIR(status.st_mode):
-                found += islice(entry.iterdir(), MAX_FILES + 2 - len(found))
+                found += [
+                    entry / it.name for it in host_files.entries(entry, MAX_FILES + 2 - len(found))
+                ]
             elif stat.S_ISREG(status.st_mode):
                 size += status.st_size
             if size >= min_bytes:

@@ -4,7 +4,6 @@ import socket
 import ssl
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS, find_server
@@ -15,14 +14,15 @@ from engine.checks.synthetic.certificates import (
     certification_path,
     is_tls_port,
 )
-from engine.core.codec import Malformed
-from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.procfs.tcp import TcpState
+from engine.host import files
 from engine.host.effects import ConnectionTest
 from engine.host.http_exchange import client_context
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, process_tree, socket_inodes
 from engine.host.procfs import read_tcp_sockets
+from engine.host.readings import reading
+from engine.host.visibility import is_hidden
 
 TIMEOUT_S = 3.0
 MAX_CHAIN = 16
@@ -49,9 +49,9 @@ def read_chain(endpoint: TlsEndpoint, now_ms: int) -> tuple[tuple[Certificate, .
     sent, peer = _handshake(endpoint, verify=False)
     authorities: list[Certificate] = []
     if endpoint.ca_file:
-        with suppress(OSError, Malformed):  # The probe reports an unusable ca_file.
+        with suppress(OSError):  # The probe reports an unusable ca_file.
             authorities = parse_certificates(
-                read_bounded_bytes(Path(endpoint.ca_file), MAX_CA_FILE_BYTES, "")
+                files.read_regular(endpoint.ca_file, MAX_CA_FILE_BYTES).data
             )
     path = certification_path(sent[0], [*sent[1:], *authorities])
     if any(it.severity(now_ms) for it in path[1:]):
@@ -89,6 +89,20 @@ def _announced(link: socket.socket, endpoint: TlsEndpoint) -> socket.socket:
 
 
 def _handshake(endpoint: TlsEndpoint, *, verify: bool) -> tuple[list[Certificate], str]:
+    pem, peer = _exchange(endpoint, verify=verify)
+    if not (certificates := parse_certificates(pem.encode())):
+        raise ssl.SSLError("the server's certificate cannot be parsed")
+    return certificates, peer
+
+
+def _exchange_key(endpoint: TlsEndpoint, *, verify: bool) -> object:
+    address = endpoint.host, endpoint.port, endpoint.network_pid
+    return address, endpoint.server_name, endpoint.has_proxy_protocol, endpoint.ca_file, verify
+
+
+@reading("test.tls", key=_exchange_key)
+def _exchange(endpoint: TlsEndpoint, *, verify: bool) -> tuple[str, str]:
+    """Return the server's chain as PEM text, and its IP address."""
     context = client_context(endpoint.ca_file, verify=verify)
     context.check_hostname = False
     address = Endpoint(host=endpoint.host, port=endpoint.port, network_pid=endpoint.network_pid)
@@ -106,9 +120,7 @@ def _handshake(endpoint: TlsEndpoint, *, verify: bool) -> tuple[list[Certificate
         with suppress(OSError):
             link.settimeout(0.2)
             link.unwrap()  # Some servers log a connection that ends without a TLS shutdown.
-    if not (certificates := parse_certificates(pem.encode())):
-        raise ssl.SSLError("the server's certificate cannot be parsed")
-    return certificates, peer
+    return pem, peer
 
 
 def parse_certificates(pem: bytes) -> list[Certificate]:
@@ -173,7 +185,7 @@ def tls_listeners(services: Sequence[ServiceTarget]) -> tuple[list[TlsEndpoint],
         foreign = {pid for it in services if it.name != service.name for pid in it.pids}
         processes = list(process_tree(main, skip=foreign))[:MAX_LISTENING_PROCESSES]
         inodes = {inode for pid in processes for inode in socket_inodes(pid)}
-        if not inodes and _is_hidden(main):
+        if not inodes and is_hidden(main):
             denied.append(service.name)
         for inode, (host, port) in tables[network].items():
             if inode in inodes:
@@ -186,14 +198,6 @@ def tls_listeners(services: Sequence[ServiceTarget]) -> tuple[list[TlsEndpoint],
                 )
                 found.setdefault((service.name, port), endpoint)
     return list(found.values()), denied
-
-
-def _is_hidden(pid: int) -> bool:
-    try:
-        Path(f"/proc/{pid}/cwd").readlink()
-    except OSError as error:
-        return isinstance(error, PermissionError)
-    return False
 
 
 def _listening_sockets(pid: int) -> dict[int, tuple[str, int]]:

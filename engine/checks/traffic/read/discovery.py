@@ -16,6 +16,8 @@ from engine.checks.traffic.read.processes import (
     written_files,
 )
 from engine.host.confined import WorkerError
+from engine.host.files import glob
+from engine.host.processes import proc_path
 from engine.topology.proxy.read import config_of_processes
 
 MAX_LOGS_PER_SERVICE = 128
@@ -69,10 +71,9 @@ def find_access_logs(
     try:
         files = {it.identity: it for it in written_files(pids)}
     except PermissionError:
-        found.denied = f"/proc/{service.pids[0]}/fd"
+        found.denied = proc_path(service.pids[0], "fd")
         if found.server in USUAL_DIRECTORIES and not service.containers:
-            with suppress(OSError):
-                paths += map(str, sorted(Path(USUAL_DIRECTORIES[found.server]).glob("*[._]log")))
+            paths += glob(f"{USUAL_DIRECTORIES[found.server]}/*[._]log")
     for path in paths:
         with suppress(OSError):
             files.setdefault((file := file_at(path)).identity, file)

@@ -1,11 +1,9 @@
 """Follows the files of one access log through rotation and truncation."""
 
-import os
 import re
 import stat
 from contextlib import suppress
 from functools import lru_cache
-from pathlib import Path
 
 from engine.checks.traffic.batches import Declaration, FileBatch, in_batches, parse_file_lines
 from engine.checks.traffic.declared_formats import DeclaredLog
@@ -13,6 +11,9 @@ from engine.checks.traffic.formats import MAX_LINE_BYTES, FormatState, Parser, R
 from engine.checks.traffic.read.processes import WrittenFile
 from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.host.confined import WorkerError
+from engine.host.files import status as file_status
+from engine.host.held_file import HeldFile
+from engine.host.readings import Host, current_host
 
 MAX_READ_BYTES = 8 << 20
 """Bytes read from one file in one run. Older new lines are skipped, and their number is estimated."""
@@ -40,7 +41,7 @@ def file_at(path: str) -> WrittenFile:
     Raises:
         OSError: The file does not exist or cannot be reached.
     """
-    status = Path(path).stat()
+    status = file_status(path)
     return WrittenFile(path, path, (status.st_dev, status.st_ino))
 
 
@@ -54,32 +55,32 @@ class OpenFile:
             OSError: The file cannot be read, or is not a regular file.
         """
         self.file = file
-        self._descriptor = os.open(file.link, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
-        status = os.fstat(self._descriptor)
+        self._held = HeldFile(file.link)
+        status = self._held.status()
         if not stat.S_ISREG(status.st_mode) or (status.st_dev, status.st_ino) != file.identity:
-            os.close(self._descriptor)
+            self._held.close()
             raise OSError("it is not a regular file")
         self._offset = 0
         self._is_mid_line = False
 
     def close(self) -> None:
         """Close the file."""
-        os.close(self._descriptor)
+        self._held.close()
 
     @property
     def written_ms(self) -> int:
         """When the file was last written, in Unix milliseconds."""
-        return os.fstat(self._descriptor).st_mtime_ns // 1_000_000
+        return self._held.status().st_mtime_ns // 1_000_000
 
     @property
     def is_deleted(self) -> bool:
         """Whether the file no longer has a name."""
-        return os.fstat(self._descriptor).st_nlink == 0
+        return self._held.status().st_nlink == 0
 
     def is_disk_full(self) -> bool:
         """Check whether the file's filesystem has no space left for users other than root."""
         with suppress(OSError):
-            space = os.fstatvfs(self._descriptor)
+            space = self._held.filesystem_status()
             return space.f_blocks > 0 and space.f_bavail == 0
         return False
 
@@ -96,30 +97,30 @@ class OpenFile:
             if end <= 0:
                 break
             start = max(0, self._offset - int(tail_bytes * 1.5**step))
-            chunk = os.pread(self._descriptor, min(tail_bytes // 32, end - start), start)
-            lines, end = chunk.split(b"\n")[1:-1] + lines, start
+            block = self._held.read_lines(start, min(tail_bytes // 32, end - start))
+            lines, end = block.lines[1:] + lines, start
         return lines
 
     def read(self, max_bytes: int = MAX_READ_BYTES) -> tuple[list[bytes], int]:
         """Return the new complete lines in the last ``max_bytes``, and an estimate of those skipped."""
-        size = os.fstat(self._descriptor).st_size
+        size = self._held.status().st_size
         if size < self._offset:  # logrotate's copytruncate
             self._offset, self._is_mid_line = 0, False
         start = max(self._offset, size - max_bytes)
         if start >= size:
             return [], 0
-        chunk = os.pread(self._descriptor, size - start, start)
-        *lines, rest = chunk.split(b"\n")
+        block = self._held.read_lines(start, size - start)
+        lines = block.lines
         skipped_bytes = start - self._offset
         if skipped_bytes or self._is_mid_line:
             self._is_mid_line = not lines
             lines = lines[1:]
-        self._offset = start + len(chunk)
-        if len(rest) > MAX_LINE_BYTES:
+        self._offset = start + block.size
+        if block.rest > MAX_LINE_BYTES:
             self._is_mid_line = True
         else:
-            self._offset -= len(rest)
-        return lines, skipped_bytes * len(lines) // max(1, len(chunk))
+            self._offset -= block.rest
+        return lines, skipped_bytes * len(lines) // max(1, block.size)
 
 
 def is_access_log(file: WrittenFile) -> bool:
@@ -128,12 +129,12 @@ def is_access_log(file: WrittenFile) -> bool:
     Raises:
         OSError: The file cannot be read or parsed.
     """
-    status = Path(file.link).stat()
-    return _has_access_line(file, (status.st_size, status.st_ctime_ns))
+    status = file_status(file.link)
+    return _has_access_line(file, (current_host(), status.st_size, status.st_ctime_ns))
 
 
 @lru_cache(maxsize=MAX_SNIFFED_FILES)
-def _has_access_line(file: WrittenFile, _version: tuple[int, int]) -> bool:
+def _has_access_line(file: WrittenFile, _version: tuple[Host, int, int]) -> bool:
     opened = OpenFile(file)
     try:
         lines = opened.read(SNIFF_BYTES)[0]

@@ -1,28 +1,25 @@
 """Reads from the kernel which peers a web server has, before one of them is blocked."""
 
-import os
-import shutil
 from collections.abc import Collection, Iterator
-from contextlib import suppress
-from pathlib import Path
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.traffic.blocking import ProxyNetwork, block_objection, parse_address, web_ports
 from engine.checks.traffic.read.processes import read_listeners
 from engine.core.procfs.tcp import decode_address, parse_tcp_rows
+from engine.host import files, identity
+from engine.host.processes import proc_path, proc_text
 from engine.host.procfs import MAX_TCP_ROWS, read_tcp_lines
 
-MAX_FILE_CHARS = 1 << 20
 _CAP_NET_ADMIN = 12
 
 
 def firewall_tool() -> str:
     """Return the path of nft or else of iptables, or "" if this process cannot use either."""
-    effective = _text("/proc/self/status").partition("CapEff:")[2].split()[:1]
+    effective = proc_text("self", "status").partition("CapEff:")[2].split()[:1]
     if not effective or not int(effective[0], 16) >> _CAP_NET_ADMIN & 1:
         return ""
-    found = (shutil.which(it, path="/usr/sbin:/sbin:/usr/bin") for it in ("nft", "iptables"))
+    found = (files.which(it, "/usr/sbin:/sbin:/usr/bin") for it in ("nft", "iptables"))
     return next(filter(None, found), "")
 
 
@@ -32,8 +29,8 @@ def find_block(
     """Return the block of ``address`` on the web ports of ``proxy``, or why there can be none."""
     listeners = read_listeners(proxy)
     try:
-        own = str(Path("/proc/self/ns/net").readlink())
-        sockets = tuple(parse_tcp_rows(read_tcp_lines(os.getpid(), strict=True)))
+        own = files.read_link(proc_path("self", "ns/net"))
+        sockets = tuple(parse_tcp_rows(read_tcp_lines(identity.own_pid(), strict=True)))
     except OSError:
         return "the kernel's socket table cannot be read"
     if len(sockets) >= MAX_TCP_ROWS - 2:
@@ -52,9 +49,9 @@ def find_block(
 
 
 def _neighbours() -> Iterator[str]:
-    for row in map(str.split, _text("/proc/self/net/route").splitlines()[1:]):
+    for row in map(str.split, _text(proc_path("self", "net/route")).splitlines()[1:]):
         yield from map(decode_address, row[2:3])
-    for row in map(str.split, _text("/proc/self/net/ipv6_route").splitlines()):
+    for row in map(str.split, _text(proc_path("self", "net/ipv6_route")).splitlines()):
         for gateway in row[4:5]:
             yield parse_address(":".join(gateway[at : at + 4] for at in range(0, 32, 4)))
     for row in map(str.split, _text("/etc/hosts").splitlines()):
@@ -62,6 +59,4 @@ def _neighbours() -> Iterator[str]:
 
 
 def _text(path: str) -> str:
-    with suppress(OSError), Path(path).open(errors="replace") as file:
-        return file.read(MAX_FILE_CHARS).rpartition("\n")[0]
-    return ""
+    return files.read_text(path).rpartition("\n")[0]

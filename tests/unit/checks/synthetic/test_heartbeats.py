@@ -14,6 +14,7 @@ from engine.checks.synthetic.settings import HeartbeatConfig
 from engine.cli.doctor_heartbeats import examine_heartbeats
 from engine.cli.redacted_output import redacted_output
 from engine.core.paths import DataPaths
+from engine.host import files
 from tests.until import wait_until
 
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -153,12 +154,12 @@ def test_a_directory_counts_by_the_size_of_its_files(tmp_path):
 
 
 def test_an_unreadable_directory_matters_only_if_the_rest_is_too_small(tmp_path, monkeypatch):
-    def entries(path, listing=Path.iterdir):
-        if path.name == "private":
+    def entries(path, limit, listing=files.entries):
+        if Path(path).name == "private":
             raise PermissionError
-        return sorted(listing(path))
+        return sorted(listing(path, limit))
 
-    monkeypatch.setattr(Path, "iterdir", entries)
+    monkeypatch.setattr(files, "entries", entries)
     collector = JobFileCollector(HeartbeatConfig("dump", "1d", files=f"{tmp_path}/*", min_bytes=5))
     (tmp_path / "monday/private").mkdir(parents=True)
     context = CheckContext(now_ms=int(1_000 * tmp_path.stat().st_mtime))
