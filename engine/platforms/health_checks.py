@@ -3,6 +3,8 @@
 import re
 from typing import NamedTuple
 
+from engine.core.integrations import Role, integration_of
+
 __all__ = [
     "COMMON_HEALTH_PATHS",
     "PageResponse",
@@ -64,18 +66,6 @@ def is_same_page(one: PageResponse, other: PageResponse) -> bool:
 
 
 _TITLE = re.compile(rb"<title[^>]*>([^<]*)", re.IGNORECASE)
-_PROXIES = {
-    "nginx",
-    "openresty",
-    "apache",
-    "httpd",
-    "haproxy",
-    "traefik",
-    "caddy",
-    "envoy",
-    "varnishd",
-    "varnish",
-}
 _NUMBER = re.compile(rb"\d+(\.\d+)?")
 
 
@@ -91,7 +81,8 @@ def is_proxied_response(program: str, mine: PageResponse, behind: PageResponse) 
 
 def is_proxy(program: str) -> bool:
     """Check whether ``program`` is a web server or proxy that usually fronts an application."""
-    return not _PROXIES.isdisjoint(re.split(r"[^a-z]+", program.lower()))
+    names = (program, *re.split(r"[^a-z]+", program.lower()))
+    return any(integration_of(it, Role.PROXY) for it in names)
 
 
 def _mask_numbers(answer: PageResponse) -> bytes:

@@ -7,6 +7,8 @@ from enum import Enum, auto
 
 import msgspec
 
+from engine.core.integrations import ExtensionPoint
+
 
 class Loading(Enum):
     """What shows that a service has read a file since the file was edited."""
@@ -33,7 +35,7 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     defaults: tuple[str, ...] = ()
     """The files that the server reads if no argument names one. ``{version}`` is from its name.
 
-    Those of a reverse proxy are in ``engine.topology.proxy.programs``.
+    Those of a reverse proxy are in its ``ProxyProgram``.
     """
     file_options: tuple[str, ...] = ()
     prefix_options: tuple[str, ...] = ()
@@ -48,85 +50,15 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     """Further options with a value that the check needs as the server got them."""
     loading: Loading = Loading.MAIN_PROCESS
     is_web_server: bool = False
+    entry_points: dict[str, str] = {}
+    """The scripts with which container images start the server, each with the program that checks."""
+    reload_signal: str = ""
+    """The name of the signal that makes the main process reload its configuration."""
+    reload_options: tuple[str, ...] = ()
+    """The signal has that effect only if the server was started with one of these, if there are any."""
 
 
-SERVERS = (
-    Server(
-        name="nginx",
-        programs=r"nginx(?:-debug)?|openresty",
-        file_options=("-c",),
-        prefix_options=("-p",),
-        check=("-t", "-q"),
-        check_options=("-e", "-g"),
-        loading=Loading.ANY_WORKER,
-        is_web_server=True,
-    ),
-    Server(
-        name="apache",
-        programs=r"apache2?(?:ctl)?|httpd",
-        file_options=("-f",),
-        prefix_options=("-d",),
-        further=("/etc/apache2/envvars", "/etc/php/*/apache2/php.ini"),
-        check=("-t",),
-        loading=Loading.ALL_WORKERS,
-        is_web_server=True,
-    ),
-    Server(
-        name="haproxy",
-        programs="haproxy",
-        file_options=("-f",),
-        prefix_options=("-C",),
-        check=("-c",),
-        loading=Loading.ANY_WORKER,
-    ),
-    Server(
-        name="caddy",
-        programs="caddy",
-        file_options=("--config", "-c"),
-        check=("validate",),
-        check_options=("--adapter", "--envfile"),
-        loading=Loading.ACCESS,
-        is_web_server=True,
-    ),
-    Server(
-        name="php-fpm",
-        programs=r"php[\d.]*-fpm[\d.]*",
-        defaults=("/etc/php/{version}/fpm/php-fpm.conf", "/etc/php-fpm.conf"),
-        file_options=("--fpm-config", "-y"),
-        prefix_options=("--prefix", "-p"),
-        further=(
-            "/etc/php/{version}/fpm/php.ini",
-            "/etc/php/{version}/fpm/conf.d/*.ini",
-            "/etc/php.ini",
-            "/etc/php.d/*.ini",
-        ),
-        check=("-t",),
-        check_options=("-c",),
-        loading=Loading.ALL_WORKERS,
-    ),
-    Server(
-        name="postgres",
-        programs="postgres|postmaster",
-        prefix_options=("-D",),
-        prefix_files=("postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"),
-        loading=Loading.ACCESS,
-    ),
-    Server(
-        name="mysql",
-        programs="mysqld|mariadbd",
-        defaults=("/etc/my.cnf", "/etc/mysql/my.cnf"),
-        file_options=("--defaults-file",),
-    ),
-    Server(name="redis", programs="(?:redis|valkey|keydb)-server"),
-    Server(
-        name="sshd",
-        programs="sshd",
-        defaults=("/etc/ssh/sshd_config",),
-        file_options=("-f",),
-        check=("-t",),
-        loading=Loading.ACCESS,
-    ),
-)
+SERVERS = ExtensionPoint[Server]("server")
 _GENERAL_PROGRAMS = re.compile(
     r"(?:python|pypy|ruby|perl|php|node|nodejs|bun|deno|java|dotnet|beam\.smp|lua|(?:ba|da|z|k)?sh"
     r"|env|sudo|su|runuser|setpriv|nice|flock|sleep|timeout|npm|yarn|bundle|uv|docker|podman)[\d.]*"
@@ -136,7 +68,7 @@ _GENERAL_PROGRAMS = re.compile(
 def server_of(program: str) -> Server | None:
     """Return the conventions of the server with this executable, or None for other programs."""
     name = posixpath.basename(program)
-    return next((it for it in SERVERS if re.fullmatch(it.programs, name)), None)
+    return next((it for it in SERVERS.all.values() if re.fullmatch(it.programs, name)), None)
 
 
 def is_general_program(program: str) -> bool:

@@ -9,6 +9,7 @@ import msgspec
 
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.traffic.clients import CDN_NETWORKS, MAX_AGENT_CHARS
+from engine.checks.traffic.conventions import TRAFFIC, BlockRules
 from engine.core.procfs.tcp import TcpState, TcpTableRow
 
 STANDARD_WEB_PORTS = frozenset({80, 443})
@@ -22,30 +23,6 @@ _INTERNAL = (
 )
 _UNSAFE = re.compile(r"[^A-Za-z0-9/_-]")
 _VERSION = re.compile(r"(?<=/)\d+(?:\.\d+){3}")
-_RULES = {
-    "nginx": (
-        "deny {};",
-        'if ($http_x_forwarded_for ~ "{}") {{ return 429; }}',
-        'if ($http_user_agent ~ "{}") {{ return 429; }}',
-    ),
-    "apache2": (
-        "RewriteEngine On, then: RewriteCond expr \"-R '{}'\", then: RewriteRule ^ - [F]",
-        'RewriteEngine On, then: RewriteCond %{{HTTP:X-Forwarded-For}} "{}", then: RewriteRule ^ - [F]',
-        'RewriteEngine On, then: RewriteCond %{{HTTP_USER_AGENT}} "{}", then: RewriteRule ^ - [F]',
-    ),
-    "caddy": (
-        "@flood remote_ip {}, then: respond @flood 429",
-        '@flood header_regexp X-Forwarded-For "{}", then: respond @flood 429',
-        '@flood header_regexp User-Agent "{}", then: respond @flood 429',
-    ),
-    "haproxy": (
-        "http-request deny deny_status 429 if {{ src {} }}",
-        "http-request deny deny_status 429 if {{ req.fhdr(x-forwarded-for) -m reg '{}' }}",
-        "http-request deny deny_status 429 if {{ req.fhdr(user-agent) -m reg '{}' }}",
-    ),
-}
-"""For each web server, the rules for a peer, a forwarded address and a user agent."""
-_SAME_SYNTAX = {"openresty": "nginx", "httpd": "apache2"}
 
 
 class ProxyNetwork(msgspec.Struct, frozen=True, kw_only=True):
@@ -110,13 +87,17 @@ def block_objection(block: ClientBlock, network: ProxyNetwork) -> str:
     return ""
 
 
+def _rules_of(server: str) -> BlockRules | None:
+    return found.block_rules if (found := TRAFFIC.for_program(server)) else None
+
+
 def address_rule(server: str, address: str, *, is_forwarded: bool) -> str:
     """Return the rule with which ``server`` rejects a client, or "" if there is none."""
-    rules, plain = _RULES.get(_SAME_SYNTAX.get(server, server)), parse_address(address)
+    rules, plain = _rules_of(server), parse_address(address)
     if rules is None or not plain:
         return ""
     pattern = f"(^|[ ,]){plain.replace('.', '[.]')}(,|$)"
-    return rules[1].format(pattern) if is_forwarded else rules[0].format(plain)
+    return rules.forwarded.format(pattern) if is_forwarded else rules.peer.format(plain)
 
 
 def agent_rule(server: str, agent: str) -> str:
@@ -124,10 +105,10 @@ def agent_rule(server: str, agent: str) -> str:
 
     Each character that could have a meaning in a configuration or a shell becomes a wildcard.
     """
-    rules, pattern = _RULES.get(_SAME_SYNTAX.get(server, server)), _UNSAFE.sub(".", agent)
+    rules, pattern = _rules_of(server), _UNSAFE.sub(".", agent)
     if rules is None or sum(map(str.isalnum, pattern)) < len(pattern) / 3:
         return ""  # So many wildcards would match other user agents.
     end = "$" if len(agent) < MAX_AGENT_CHARS else ""
     # A version such as 120.0.0.0 looks like an address, which reports would hide.
     pattern = _VERSION.sub("[0-9.]+", pattern[:MAX_AGENT_CHARS])
-    return rules[2].format(f"^{pattern}{end}")
+    return rules.agent.format(f"^{pattern}{end}")

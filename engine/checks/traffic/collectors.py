@@ -22,6 +22,7 @@ from engine.checks.model import (
 from engine.checks.traffic.catalogue import CHECKS
 from engine.checks.traffic.client_watch import ClientCount, ClientWatch
 from engine.checks.traffic.clients import ClientResolver, is_own_probe
+from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.coverage import unlogged_sites, unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
 from engine.checks.traffic.findings import (
@@ -49,6 +50,7 @@ from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_
 from engine.checks.traffic.visited_pages import VisitedPage, VisitedPages
 from engine.host import kernel
 from engine.topology.model import SystemMap
+from engine.topology.proxy.programs import proxy_names
 
 MAX_LINES_PER_RUN = 10_000
 """Lines parsed in one run, shared among the logs that have more than their share."""
@@ -73,15 +75,11 @@ ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
 
 HOW_TO_ENABLE = {
-    "nginx": "Set access_log in its configuration",
-    "openresty": "Set access_log in its configuration",
-    "apache2": "Set CustomLog with the format combined in its configuration",
-    "httpd": "Set CustomLog with the format combined in its configuration",
-    "haproxy": "Set 'option httplog' and 'log stdout format raw local0' in its configuration",
-    "traefik": "Start it with --accesslog=true",
-    "caddy": "Add the directive 'log' to its site",
-    "envoy": "Add an access_log to its HTTP connection manager",
+    name: it.how_to_enable
+    for name in sorted(proxy_names(has_parser=True))
+    if (it := TRAFFIC.for_program(name))
 }
+"""By process name."""
 
 
 class TrafficInputs(msgspec.Struct, frozen=True):
@@ -752,7 +750,8 @@ def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, st
     if found.denied:
         reason = f"No access log of {service} can be read, because {found.denied} is not readable."
         return f"{reason} Grant access, or {setting}.", f"read access to {found.denied}"
-    enable = HOW_TO_ENABLE[found.server]
+    conventions = TRAFFIC.for_program(found.server)
+    enable = conventions.how_to_enable if conventions else "Turn its access log on"
     if once:
         return f"{service} has no access log with requests. If logging is off: {enable}.", ""
     return (

@@ -1,4 +1,4 @@
-"""Parsers for the access log formats of common proxies and web servers. No I/O.
+"""Parsers for the common access log formats, and the detection among all formats. No I/O.
 
 Clients control the path, the user name and the headers in a line. Each parser therefore finds its
 fields by position, and never searches a quoted value for them.
@@ -6,91 +6,77 @@ fields by position, and never searches a quoted value for them.
 
 import re
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Annotated, Any
 
 import msgspec
 
-ABANDONED = 499
-"""nginx's status for a client that gave up waiting. The parsers use it for all formats."""
-BAD_GATEWAY = 502
-BAD_REQUEST = 400
-UNKNOWN_DURATION = -1
+from engine.checks.traffic.log_fields import (
+    ABANDONED,
+    LOG_FORMATS,
+    METHOD_KEYS,
+    PATH_KEYS,
+    PATIENCE_MS,
+    QUOTED,
+    REQUEST_LINE,
+    STAMP_KEYS,
+    UNKNOWN_DURATION,
+    Parser,
+    Request,
+    asked_host,
+    first_text,
+    host_of,
+    last_upstream,
+    milliseconds,
+)
+
+__all__ = [
+    "ABANDONED",
+    "CLIENT_HEADERS",
+    "MAX_LINE_BYTES",
+    "PARSERS",
+    "PATIENCE_MS",
+    "AccessLogParser",
+    "FormatDetector",
+    "FormatState",
+    "Parser",
+    "RepeatFilter",
+    "Request",
+    "is_successful_request",
+    "parse_common",
+    "parse_json",
+    "parse_uvicorn",
+    "request_of_fields",
+    "span_seconds",
+    "stamp_seconds",
+]
+
 MAX_LINE_BYTES = 16_384
 """Longer lines are not parsed. Web servers limit a request line and a header to 8 KiB each."""
 MAX_EXTRA_CHARS = 1_024
-MAX_DURATION_MS = 86_400_000
-PATIENCE_MS = 1_000
-"""A client that disconnects sooner has not given up waiting. It has moved on to another page."""
 MAX_REPEAT_DISTANCE = 16
 """The lines of other workers that may lie between the two lines of one request."""
 FORMAT_SWITCH_LINES = 20
 """Lines of another format, with none of the detected format between them, that change the format."""
 
 
-class Request(msgspec.Struct, array_like=True, gc=False):
-    """The fields of one access log line. All texts are untrusted."""
-
-    method: str
-    target: str
-    """The path with its query string."""
-    status: Annotated[int, msgspec.Meta(ge=0, le=999)]
-    client: str = ""
-    """The address of the peer that connected. Empty if the format has none."""
-    agent: str = ""
-    duration_ms: Annotated[int, msgspec.Meta(ge=-(10**9), le=10**9)] = UNKNOWN_DURATION
-    upstream: str = ""
-    forwarded_for: str = ""
-    stamp: str = ""
-    """The unparsed time. ``stamp_seconds`` parses it."""
-    site: str = ""
-    """The virtual host, if the log is shared among several."""
-    host: str = ""
-    """The host name that the client asked for, if it is logged."""
-    layout: int = 0
-    """The number of the line's declared format, or 0 for a detected one."""
-
-    def fill_from(self, other: "Request") -> None:
-        """Take the missing fields from another reading of the same request."""
-        if self.duration_ms == UNKNOWN_DURATION:
-            self.duration_ms = other.duration_ms
-        self.agent, self.upstream = self.agent or other.agent, self.upstream or other.upstream
-        self.site, self.host = self.site or other.site, self.host or other.host
-        self.forwarded_for = self.forwarded_for or other.forwarded_for
-
-
-Parser = Callable[[str], Request | None]
-
-_QUOTED = r'"([^"\\]*+(?:\\.[^"\\]*+)*+)"'
-_REQUEST = r'([A-Z]{3,10}) ([^ "\\]*+(?:\\.[^ "\\]*+)*+)(?: HTTP/[\d.]+)?"'
-_COMMON = re.compile(rf"{_REQUEST} (\d{{3}}) (?:\d+|-)(?: {_QUOTED} {_QUOTED})?")
+_COMMON = re.compile(rf"{REQUEST_LINE} (\d{{3}}) (?:\d+|-)(?: {QUOTED} {QUOTED})?")
 _COMMON_STAMP = re.compile(r"\d\d/[A-Z][a-z]{2}/\d{4}[: ]\d\d:\d\d:\d\d")
-_TRAEFIK_FIELDS = re.compile(r' \d+ "[^"]*" "([^"]*)" (\d{1,9})ms$')
-_EXTRA_FIELD = re.compile(rf"(?<![^ ])(?:(\w+)[=:])?(?:{_QUOTED}|(\S+))")
+_EXTRA_FIELD = re.compile(rf"(?<![^ ])(?:(\w+)[=:])?(?:{QUOTED}|(\S+))")
 _SECONDS = re.compile(r"\d{1,6}\.\d{3,6}")
 _ADDRESS = re.compile(r"(?:[\d.]{7,15}|\[[\da-f:]+\]):\d{1,5}|unix:/\S+")
-_UVICORN = re.compile(rf'INFO: +(\S+):\d+ - "{_REQUEST} (\d{{3}})\b')
-_HAPROXY = re.compile(
-    r"(?:[^\"{]{0,120}?: )??(\S+):\d+ \[([^\]]{20,30})\] \S+ (\S+) "
-    r"-?\d+/-?\d+/-?\d+/(-?\d{1,9})/\+?(\d{1,9}) (-1|\d{1,3}) \+?\d+ \S+ \S+ (\S\S)\S\S \S+ \S+ "
-    r'(?:\{([^}]*)\} )?(?:\{[^}]*\} )?"([A-Z]{3,10}) ([^ "]+)'
-)
-_ENVOY = re.compile(
-    rf'\[(\d{{4}}-[^\]]{{14,30}})\] "{_REQUEST} (\d{{1,3}}) (\S+) (?:\S+ \S+ "[^"]*" )?'
-    rf'\d+ \d+ (\d{{1,9}}) \S+ {_QUOTED} {_QUOTED} "[^"]*" "[^"]*" "([^"]*)"'
-    r"(?: \S+ \S+ \S+ (\S+))?"
-)
-"""Envoy's default format. The optional parts are Istio's additions."""
-_SUCCESS = re.compile(
-    # The common format and Envoy, then HAProxy without a termination flag.
-    rb'[^"]{0,200}+(?<=\] )"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}" [23]\d\d [\d-]'
-    rb'|[^"]{0,300}?/\d++ [23]\d\d \d++ \S++ \S++ --\S\S \d++/'
-)
-_JSON_SUCCESS = re.compile(
-    # Traefik, then Caddy. A quote inside a JSON string is escaped, so a client cannot forge these.
-    rb'"DownstreamStatus":[23]\d\d,|"status":[23]\d\d,"resp_headers":'
-)
+_UVICORN = re.compile(rf'INFO: +(\S+):\d+ - "{REQUEST_LINE} (\d{{3}})\b')
+_COMMON_SUCCESS = rb'[^"]{0,200}+(?<=\] )"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}" [23]\d\d [\d-]'
+
+# The confined worker cannot import a module later, so the integrations' formats are loaded now.
+_FORMATS = tuple(LOG_FORMATS.all.values())
+_SUCCESS = re.compile(b"|".join((_COMMON_SUCCESS, *(it.success for it in _FORMATS if it.success))))
+_JSON_SUCCESS = re.compile(b"|".join(it.json_success for it in _FORMATS if it.json_success))
+_SUFFIX_READERS = tuple(it.read_suffix for it in _FORMATS if it.read_suffix)
+_AMENDERS = tuple((it.marker, it.amend) for it in _FORMATS if it.amend)
+_NESTED_PARSERS = tuple(it.parse_nested for it in _FORMATS if it.parse_nested)
+_JSON_SEPARATORS = tuple(it.json_separator for it in _FORMATS if it.json_separator)
 
 _DURATION_KEYS: Mapping[str, float] = {
     # The upstream's time comes first, because the total includes slow downloads by the client.
@@ -104,8 +90,6 @@ _DURATION_KEYS: Mapping[str, float] = {
 """Field names for the duration, each with the milliseconds in its unit."""
 _UPSTREAM_KEYS = ("upstream_addr", "upstream_host", "upstream", "ServiceAddr", "ServiceName")
 _STATUS_KEYS = ("status", "DownstreamStatus", "response_code", "status_code", "statusCode")
-_METHOD_KEYS = ("method", "request_method", "RequestMethod", "http_method")
-_PATH_KEYS = ("request_uri", "RequestPath", "path", "uri", "http_uri", "url")
 _CLIENT_KEYS = (
     *("remote_addr", "ClientAddr", "downstream_remote_address", "client_ip", "remote_ip"),
     *("remoteIP", "remote_host", "remote_address", "clientip", "client", "ip"),
@@ -117,11 +101,6 @@ CLIENT_HEADERS = (
     "http_cf_connecting_ip",
     "http_x_real_ip",
     "http_true_client_ip",
-)
-_HOST_KEYS = ("http_host", "host", "RequestHost", "authority", "vhost")
-_STAMP_KEYS = (
-    *("time", "time_iso8601", "time_local", "timestamp", "@timestamp", "start_time"),
-    *("StartUTC", "ts", "msec"),
 )
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
@@ -155,9 +134,9 @@ def parse_common(line: str) -> Request | None:
 
 def _read_extra_fields(text: str, request: Request) -> None:
     """Fill ``request`` from the fields that follow the combined format."""
-    if traefik := _TRAEFIK_FIELDS.match(text):
-        request.upstream, request.duration_ms = _last_of(traefik[1]), int(traefik[2])
-        return
+    for read in _SUFFIX_READERS:
+        if read(text, request):
+            return
     named: dict[str, str] = {}
     for position, (key, quoted, bare) in enumerate(_EXTRA_FIELD.findall(text.replace(", ", ","))):
         value = quoted or bare
@@ -169,14 +148,14 @@ def _read_extra_fields(text: str, request: Request) -> None:
             break  # The value was cut, so what follows is still the client's text.
         elif _SECONDS.fullmatch(value):
             named.setdefault("rt", value)
-        elif _ADDRESS.fullmatch(_last_of(value)):
-            request.upstream = _last_of(value)
+        elif _ADDRESS.fullmatch(last_upstream(value)):
+            request.upstream = last_upstream(value)
     if named:
         request.duration_ms = _duration_ms(named)
-        request.forwarded_for = _first_text(named, _FORWARDED_KEYS) or request.forwarded_for
-        upstream = _last_of(_first_text(named, _UPSTREAM_KEYS))
+        request.forwarded_for = first_text(named, _FORWARDED_KEYS) or request.forwarded_for
+        upstream = last_upstream(first_text(named, _UPSTREAM_KEYS))
         # "ua" is the upstream's address in NGINX Amplify's format, and the User-Agent in others.
-        if not upstream and _ADDRESS.fullmatch(short := _last_of(named.get("ua", ""))):
+        if not upstream and _ADDRESS.fullmatch(short := last_upstream(named.get("ua", ""))):
             upstream = short
         request.upstream = upstream or request.upstream
 
@@ -187,56 +166,13 @@ def parse_uvicorn(line: str) -> Request | None:
     return found and Request(found[2], found[3], int(found[4]), found[1])
 
 
-def parse_haproxy(line: str) -> Request | None:
-    """Parse HAProxy's ``option httplog`` format, with or without a syslog prefix."""
-    found = _HAPROXY.match(line)
-    if found is None:
-        return None
-    client, stamp, server, wait, total, status, flags, headers, method, target = found.groups("")
-    duration_ms = int(wait) if wait != "-1" else int(total)
-    outcome = _haproxy_status(int(status), flags, duration_ms)
-    return Request(method, target, outcome, client, headers, duration_ms, server, stamp=stamp)
-
-
-def _haproxy_status(status: int, flags: str, waited_ms: int) -> int:
-    """Convert HAProxy's termination ``flags`` (a letter for the cause, then one for the phase) to an HTTP status."""
-    if flags in ("CQ", "CC", "CH") or (flags == "CD" and waited_ms >= PATIENCE_MS):
-        return ABANDONED
-    if flags in ("CR", "cR", "cH", "PR", "PT"):  # An incomplete, denied or tarpitted request.
-        return BAD_REQUEST
-    if flags == "SD" and status == 200:  # The server broke off its response.
-        return BAD_GATEWAY
-    return status if status > 0 else BAD_REQUEST
-
-
-def parse_envoy(line: str) -> Request | None:
-    """Parse the default format of Envoy or Istio."""
-    found = _ENVOY.match(line)
-    if found is None:
-        return None
-    stamp, method, target, status, flags, total, forwarded, agent, host, peer = found.groups("")
-    outcome = _envoy_status(int(status), flags)
-    return Request(
-        method, target, outcome, _host_of(peer), agent, int(total), _last_of(host), forwarded, stamp
-    )
-
-
-def _envoy_status(status: int, flags: str) -> int:
-    """Return the HTTP status to use when Envoy logs the response code 0, which means that it sent no response."""
-    if status:
-        return status
-    names = flags.split(",")
-    if "DC" in names or "DR" in names:
-        return ABANDONED
-    return BAD_GATEWAY if any(it.startswith("U") for it in names) else BAD_REQUEST
-
-
 def parse_json(line: str) -> Request | None:
     """Parse a JSON line of Caddy, Traefik or Envoy, or one with the usual nginx or Apache names."""
     is_console = not line.startswith("{")
     head, text = "", line
     if is_console:
-        head, _, text = line.partition("\thandled request\t")
+        splits = (line.partition(it) for it in _JSON_SEPARATORS)
+        head, _, text = next((it for it in splits if it[2]), ("", "", ""))
         if not text:
             return None
     try:
@@ -245,40 +181,7 @@ def parse_json(line: str) -> Request | None:
         return None
     if not isinstance(fields.get("request"), dict):
         return None if is_console else _flat_request(fields)
-    # Caddy's error log has the same fields, and would make every request look failed.
-    if "http.log.access" not in (head or _first_text(fields, ("logger",))):
-        return None
-    return _caddy_request(fields, head.partition("\t")[0].replace("/", "-"))
-
-
-def _caddy_request(fields: dict[str, Any], stamp: str) -> Request | None:
-    request, status = fields["request"], fields.get("status")
-    method, target = _first_text(request, _METHOD_KEYS), _first_text(request, _PATH_KEYS)
-    if not (method and target and isinstance(status, int) and 0 <= status < 1_000):
-        return None
-    headers = request.get("headers")
-    agents = headers.get("User-Agent") if isinstance(headers, dict) else None
-    duration_ms = _milliseconds(fields.get("duration"), 1_000)
-    if status == 0:  # No handler wrote a response: an empty route, or the client left.
-        status = ABANDONED if duration_ms >= PATIENCE_MS else 200
-    # Caddy fills client_ip from X-Forwarded-For only for the proxies that it trusts.
-    client = _host_of(_first_text(request, ("client_ip", "remote_ip", "remote_addr")))
-    agent = str(agents[0]) if isinstance(agents, list) and agents else ""
-    stamp = stamp or _first_text(fields, _STAMP_KEYS)
-    return Request(
-        method,
-        target,
-        int(status),
-        client,
-        agent,
-        duration_ms,
-        stamp=stamp,
-        host=_asked_host(request),
-    )
-
-
-def _asked_host(fields: Mapping[str, Any]) -> str:
-    return _first_text(fields, _HOST_KEYS)[:255].lower().partition(":")[0]
+    return next(filter(None, (parse(fields, head) for parse in _NESTED_PARSERS)), None)
 
 
 def request_of_fields(fields: Mapping[str, str]) -> Request | None:
@@ -293,77 +196,44 @@ def request_of_fields(fields: Mapping[str, str]) -> Request | None:
 
 
 def _flat_request(fields: dict[str, Any]) -> Request | None:
-    code = _first_text(fields, _STATUS_KEYS)
+    code = first_text(fields, _STATUS_KEYS)
     if not (code.isascii() and code.isdigit() and len(code) <= 3):
         return None
-    method, target = _first_text(fields, _METHOD_KEYS), _first_text(fields, _PATH_KEYS)
-    words = _first_text(fields, ("request", "http_request")).split(" ")
+    method, target = first_text(fields, METHOD_KEYS), first_text(fields, PATH_KEYS)
+    words = first_text(fields, ("request", "http_request")).split(" ")
     if len(words) > 1:
         method, target = words[0], words[1]
     target = target or words[0]
-    client, agent = _first_text(fields, _CLIENT_KEYS), _first_text(fields, _AGENT_KEYS)
-    is_envoy = "response_flags" in fields
+    client, agent = first_text(fields, _CLIENT_KEYS), first_text(fields, _AGENT_KEYS)
+    amend = next((it for marker, it in _AMENDERS if marker in fields), None)
     # Without a client, the line may describe a request that the service sent.
-    if not (method and target and (client or agent or is_envoy)):
+    if not (method and target and (client or agent or amend)):
         return None
     status, duration_ms = int(code), _duration_ms(fields)
-    upstream = _last_of(_first_text(fields, _UPSTREAM_KEYS))
-    if is_envoy:
-        status = _envoy_status(status, _first_text(fields, ("response_flags",)))
-        duration_ms = _milliseconds(fields.get("duration"), 1)
-    elif "termination_state" in fields:
-        status = _haproxy_status(status, str(fields["termination_state"])[:2], duration_ms)
-        upstream = f"{fields.get('backend_name', '')}/{fields.get('server_name', '')}".strip("/")
-    forwarded, stamp = _first_text(fields, _FORWARDED_KEYS), _first_text(fields, _STAMP_KEYS)
-    return Request(
+    upstream = last_upstream(first_text(fields, _UPSTREAM_KEYS))
+    forwarded, stamp = first_text(fields, _FORWARDED_KEYS), first_text(fields, STAMP_KEYS)
+    request = Request(
         method,
         target,
         status,
-        _host_of(client),
+        host_of(client),
         agent,
         duration_ms,
         upstream,
         forwarded,
         stamp,
-        host=_asked_host(fields),
+        host=asked_host(fields),
     )
-
-
-def _first_text(fields: Mapping[str, Any], keys: tuple[str, ...]) -> str:
-    for key in keys:
-        value = fields.get(key)
-        if value is not None and value != "" and isinstance(value, (str, int, float)):
-            return str(value)
-    return ""
+    if amend:
+        amend(fields, request)
+    return request
 
 
 def _duration_ms(fields: Mapping[str, Any]) -> int:
     for key, unit_ms in _DURATION_KEYS.items():
-        if key in fields and (found := _milliseconds(fields[key], unit_ms)) != UNKNOWN_DURATION:
+        if key in fields and (found := milliseconds(fields[key], unit_ms)) != UNKNOWN_DURATION:
             return found
     return UNKNOWN_DURATION
-
-
-def _milliseconds(value: object, unit_ms: float) -> int:
-    """Convert a duration, or nginx's list of one duration for each attempt, to milliseconds."""
-    try:
-        found = sum(map(float, str(value).split(","))) * unit_ms
-    except ValueError:
-        return UNKNOWN_DURATION
-    return round(found) if 0 <= found <= MAX_DURATION_MS else UNKNOWN_DURATION
-
-
-def _last_of(upstreams: str) -> str:
-    """Return the upstream that gave the response. nginx lists every upstream that it tried."""
-    last = upstreams.rpartition(",")[2].strip()
-    return "" if last == "-" else last.rpartition("://")[2]
-
-
-def _host_of(address: str) -> str:
-    """Return ``address`` without its port."""
-    if address.startswith("["):
-        return address[1:].partition("]")[0]
-    return address.partition(":")[0] if address.count(":") == 1 else address
 
 
 def stamp_seconds(stamp: str) -> float | None:
@@ -393,7 +263,12 @@ def span_seconds(requests: Sequence[Request]) -> float:
     return 0 if first is None or last is None else last - first
 
 
-PARSERS: tuple[Parser, ...] = (parse_json, parse_common, parse_haproxy, parse_envoy, parse_uvicorn)
+PARSERS: tuple[Parser, ...] = (
+    parse_json,
+    parse_common,
+    *(it.parse for it in _FORMATS if it.parse),
+    parse_uvicorn,
+)
 
 
 class FormatState(msgspec.Struct, frozen=True):

@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from engine.config.discovery.settings_files import MAX_FILES, MAX_SITES, lines_in
 from engine.core.codec import Malformed
-from engine.integrations.caddy.configuration import stored_certificates
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.programs import program_named
 from engine.topology.proxy.read import read_config
@@ -50,9 +49,10 @@ def read_proxy_settings(process: ProxyProcess) -> ProxySettings:
     )
     files = ConfigFiles(process.root)
     certificates = [it for host in config.hosts for it in host.certificates]
-    if program == "caddy":  # Sites that were added through its API are in no file.
+    # Sites that were added through a proxy's API are in no file.
+    if (proxy := program_named(program)) and proxy.stored_certificates:
         with suppress(Malformed):
-            certificates += files.find(stored_certificates(process.environment))
+            certificates += files.find(proxy.stored_certificates(process.environment))
     lines = [
         it for path in islice(_visible(files, config.files), MAX_FILES) for it in lines_in(path)
     ]

@@ -2,4 +2,4 @@
 
 from engine.core.integrations import Integration, Role
 
-INTEGRATION = Integration(title="Caddy", role=Role.PROXY, programs=r"caddy(?:_linux.*)?")
+INTEGRATION = Integration(title="Caddy", role=Role.PROXY, programs=r"caddy|caddy_linux.*")

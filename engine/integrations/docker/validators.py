@@ -2,30 +2,8 @@
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import NamedTuple
 
-
-class _Check(NamedTuple):
-    arguments: tuple[str, ...]
-    options: tuple[str, ...] = ()
-    """The server's options that the check also needs, such as the path of the configuration."""
-    program: str = ""
-    """The program that checks, if it is not the server's own."""
-
-
-_NGINX = _Check(("-t",), ("-c", "-p", "-g"))
-_CHECKS = {
-    "nginx": _NGINX,
-    "openresty": _NGINX,
-    "haproxy": _Check(("-c",), ("-f",)),
-    "httpd": _Check(("-t",), ("-f", "-d")),
-    "httpd-foreground": _Check(("-t",), ("-f", "-d"), "httpd"),
-    "apache2-foreground": _Check(("-t",), ("-f", "-d"), "apache2ctl"),
-    "apache2ctl": _Check(("-t",), ("-f", "-d")),
-    "caddy": _Check(("validate",), ("--config", "--adapter", "--envfile")),
-    "php-fpm": _Check(("-t",), ("-y", "--fpm-config", "-c")),
-    "envoy": _Check(("--mode", "validate"), ("-c", "--config-path")),
-}
+from engine.changes.host.servers import SERVERS, Server, server_of
 
 
 def validation_command(entrypoint: Sequence[str], command: Sequence[str]) -> tuple[str, ...]:
@@ -35,12 +13,23 @@ def validation_command(entrypoint: Sequence[str], command: Sequence[str]) -> tup
     """
     words = [*entrypoint, *command]
     for index in dict.fromkeys((0, len(entrypoint))):
-        check = _CHECKS.get(words[index].rpartition("/")[2]) if index < len(words) else None
-        if check is None:
+        if index >= len(words) or (found := _checker_of(words[index])) is None:
             continue
+        server, program = found
+        needed = (*server.prefix_options, *server.file_options, *server.check_options)
         options: list[str] = []
         for word, value in pairwise((*words[index + 1 :], "")):
-            if word.partition("=")[0] in check.options:
+            if word.partition("=")[0] in needed:
                 options += (word,) if "=" in word else (word, value)
-        return (*words[:index], check.program or words[index], *check.arguments, *options)
+        return (*words[:index], program, *server.check, *options)
     return ()
+
+
+def _checker_of(program: str) -> tuple[Server, str] | None:
+    """Return the server that ``program`` is or starts, and the program that checks its files."""
+    name = program.rpartition("/")[2]
+    for it in SERVERS.all.values():
+        if name in it.entry_points:
+            return it, it.entry_points[name]
+    server = server_of(name)
+    return (server, program) if server and server.check else None

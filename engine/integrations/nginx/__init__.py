@@ -2,4 +2,4 @@
 
 from engine.core.integrations import Integration, Role
 
-INTEGRATION = Integration(title="nginx", role=Role.PROXY, programs=r"nginx(?:-debug)?|openresty")
+INTEGRATION = Integration(title="nginx", role=Role.PROXY, programs=r"nginx|nginx-debug|openresty")

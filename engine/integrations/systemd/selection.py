@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from engine.core.integrations import Role, integration_of
 from engine.platforms.discovered import SocketUse, kind_of
 
 Unit = Mapping[str, str]
@@ -34,11 +35,8 @@ _SYSTEM_AGENTS = re.compile(
     r"|tailscaled|openvpn(?:-server|-client)?"
 )
 """The whole names of system units that neither their package nor their properties give away."""
-_WEB_SERVERS = re.compile(
-    r"(?:nginx|apache|httpd|caddy|haproxy|traefik|varnish|envoy|tomcat|squid|lighttpd|jetty)\d*"
-    r"|(?:.*-)?php[\d.]*-fpm|grafana-server"
-)
-"""These count even if their sockets cannot be seen: while they are stopped, or without root."""
+_WEB_APPLICATIONS = re.compile(r"(?:tomcat|squid|jetty)\d*|(?:.*-)?php[\d.]*-fpm|grafana-server")
+"""Like proxies, these count even if their sockets cannot be seen: while stopped, or without root."""
 _PACKAGE_DIRECTORIES = ("/lib/", "/usr/lib/", "/etc/init.d/", "/etc/rc.d/")
 _BASE_PRIORITIES = frozenset({"required", "important", "standard"})
 _SYSTEM_SECTIONS = frozenset(
@@ -119,12 +117,17 @@ def _reason_without_behaviour(unit: Unit, facts: UnitFacts) -> str:
     if state in ("disabled", "masked") and unit.get("ActiveState") == "inactive":
         return DISABLED
     is_script = state == "generated" and unit.get("SubState") == "exited"
-    is_wanted = not _is_packaged(unit, facts) or _WEB_SERVERS.fullmatch(stem) or kind_of(stem)[1]
+    is_wanted = not _is_packaged(unit, facts) or _is_web_server(stem) or kind_of(stem)[1]
     if is_wanted and unit.get("Type") != "oneshot" and not is_script:
         return ""
     if _has_failed(unit):
         return DISABLED
     return HIDDEN if facts.is_hidden else CONTROL_ONLY if facts.sockets.has_control_socket else IDLE
+
+
+def _is_web_server(stem: str) -> bool:
+    is_proxy = any(integration_of(it, Role.PROXY) for it in (stem, stem.rstrip("0123456789")))
+    return is_proxy or _WEB_APPLICATIONS.fullmatch(stem) is not None
 
 
 def _is_packaged(unit: Unit, facts: UnitFacts) -> bool:

@@ -1,125 +1,51 @@
-"""The handler that takes a server out of HAProxy's rotation, and puts it back.
-
-A weight of 0 does not end sticky sessions, so a server that has them is also marked as down. The
-states drain and maint stay with the operators, so a server that a person has taken out is not put
-back. Only a server that tracks another needs maint, because it has no health of its own.
-"""
+"""The handler that takes a server out of a load balancer's rotation, through that balancer's integration."""
 
 import asyncio
-import re
 from collections.abc import Callable, Sequence
 
-from engine.checks.traffic_readings import ProxyServer
-from engine.consensus.cluster.generic_actions import parameter_of
+from engine.checks.traffic.read.processes import process_tree, web_server_of
+from engine.core.integrations import ExtensionPoint, import_part, integration_of, integrations
 from engine.core.types import GenericAction
-from engine.integrations.haproxy.runtime import (
-    ServerUse,
-    read_servers,
-    read_use,
-    send_command,
-)
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 
-WATCH_S = 1.0
-"""How long a drained server's requests are counted."""
-_STILL_USED = "HAProxy still sends requests to the server"
-_SERVER_NAME = re.compile(r"[\w.:-]+/[\w.:-]+")
+ProcessesOf = Callable[[str], Sequence[int]]
+"""Returns the main processes of a service."""
+DRAINS = ExtensionPoint[Callable[[ProcessesOf], ActionHandler[GenericAction]]]("drain")
+DrainInstanceHandler = import_part("haproxy", "drain").DrainInstanceHandler
+"""A released name."""
 
 
-class DrainInstanceHandler(ActionHandler[GenericAction]):
-    """Ends the requests to one server, or lets them resume."""
+class BalancerDrainHandler(ActionHandler[GenericAction]):
+    """Passes each drain to the handler of the load balancer that the action's service runs."""
 
     timeout_s = 30.0
     settle_s = 3.0
 
-    def __init__(self, socket_of: Callable[[str], str]) -> None:
-        """Create the handler. ``socket_of`` returns the path of a proxy's admin socket, or ""."""
-        self._socket_of = socket_of
-        self._one_change = asyncio.Lock()
-        """Two drains must not each count on the other's server."""
+    def __init__(self, pids_of: ProcessesOf) -> None:
+        self._pids_of = pids_of
+        self._handlers = {name: create(pids_of) for name, create in DRAINS.all.items()}
 
     async def dry_run(self, action: GenericAction) -> tuple[str, ...]:
-        """Check that the server is in rotation as planned, and is not the last one of its backend."""
-        server, others = await self._read(action)
-        use = await self._use(action)
-        if action.is_undo:
-            return () if server.weight else _return_commands(action, use)
-        # A tracking server goes down with the one that an earlier step has drained.
-        is_usable = server.is_in_rotation or use.is_tracking
-        if not is_usable or server.weight != parameter_of(action, "weight").number:
-            raise ActionRefusedError("the server is already out of rotation, or has a new weight")
-        if not any(it.is_in_rotation for it in others):
-            raise ActionRefusedError("the server is the last healthy one of its backend")
-        stop = _stop_commands(action, use) if use.is_sticky else ()
-        return (f"set weight {server.name} 0", *stop)
+        """Check that the server can be drained or returned, and list the commands."""
+        return await (await self._handler(action)).dry_run(action)
 
     async def apply(self, action: GenericAction, context: ActionContext) -> str:
-        """Drain or return the server. A drain that does not end its requests is taken back."""
-        async with self._one_change:
-            commands = await self.dry_run(action)
-            context.begin()
-            await self._send(action, commands)
-            if action.is_undo or not await self._gets_requests(action):
-                return ""
-            await self._send(action, _stop_commands(action, await self._use(action)))
-            if not await self._gets_requests(action):
-                return ""
-            await self._send(action, _return_commands(action, await self._use(action)))
-        return f"{_STILL_USED}, as with option persist, so the drain was taken back"
+        """Drain or return the server."""
+        return await (await self._handler(action)).apply(action, context)
 
     async def verify(self, action: GenericAction) -> str:
-        """Check that the server gets no requests, or that an undo has restored its weight."""
-        server, _ = await self._read(action)
-        if bool(server.weight) != action.is_undo:
-            return "HAProxy did not change the weight"
-        if action.is_undo:
-            return ""
-        keeps_clients = server.is_ready and (await self._use(action)).is_sticky
-        return _STILL_USED if keeps_clients or await self._gets_requests(action) else ""
+        """Check that the server gets no requests, or that an undo has returned it."""
+        return await (await self._handler(action)).verify(action)
 
-    async def _gets_requests(self, action: GenericAction) -> bool:
-        before = await self._use(action)
-        await asyncio.sleep(WATCH_S)
-        return (await self._use(action)).requests > before.requests
+    async def _handler(self, action: GenericAction) -> ActionHandler[GenericAction]:
+        name = await asyncio.to_thread(self._balancer_of, action.target.name)
+        if name not in self._handlers:
+            known = " or ".join(integrations()[it].title for it in self._handlers)
+            raise ActionRefusedError(f"{known} is not running in {action.target.name}")
+        return self._handlers[name]
 
-    async def _send(self, action: GenericAction, commands: Sequence[str]) -> None:
-        if commands:  # In one line, so that a crash cannot leave half of them done.
-            await asyncio.to_thread(send_command, await self._path(action), "; ".join(commands))
-
-    async def _use(self, action: GenericAction) -> ServerUse:
-        name = parameter_of(action, "server").text
-        return await asyncio.to_thread(read_use, await self._path(action), name)
-
-    async def _read(self, action: GenericAction) -> tuple[ProxyServer, list[ProxyServer]]:
-        name = parameter_of(action, "server").text
-        servers = await asyncio.to_thread(
-            read_servers, action.target.name, await self._path(action)
-        )
-        server = next((it for it in servers if it.name == name), None)
-        if server is None or not _SERVER_NAME.fullmatch(name):
-            raise ActionRefusedError("HAProxy has no such server")
-        return server, [it for it in servers if server.shares_backend(it)]
-
-    async def _path(self, action: GenericAction) -> str:
-        if not (path := await asyncio.to_thread(self._socket_of, action.target.name)):
-            raise ActionRefusedError("HAProxy is not running, or has no socket with level admin")
-        return path
-
-
-def _stop_commands(action: GenericAction, use: ServerUse) -> tuple[str, ...]:
-    name = parameter_of(action, "server").text
-    if use.is_tracking:
-        return (f"set server {name} state maint",)
-    return (*(f"disable {it} {name}" for it in use.checks), f"set server {name} health down")
-
-
-def _return_commands(action: GenericAction, use: ServerUse) -> tuple[str, ...]:
-    name = parameter_of(action, "server").text
-    weight = f"set weight {name} {parameter_of(action, 'weight').number}"
-    if not use.is_held_down:
-        return (weight,)
-    if use.is_tracking:
-        return (f"set server {name} state ready", weight)
-    return (f"set server {name} health up", *(f"enable {it} {name}" for it in use.checks), weight)
+    def _balancer_of(self, service: str) -> str:
+        pids = [it for pid in self._pids_of(service) for it in process_tree(pid)]
+        return integration_of(web_server_of(pids)) or ""

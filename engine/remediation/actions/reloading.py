@@ -14,7 +14,6 @@ from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding, Systemd
-from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
 from engine.remediation.restore.validation import passes_test
 
 TIMEOUT_S = 60.0
@@ -62,7 +61,7 @@ class Reload:
             argv = (*self._unit.systemctl, "--no-ask-password", "reload", self._unit.unit)
             return (await tools.run(argv, TIMEOUT_S, context.begun)).why
         for it in self._signalled():
-            os.kill(it.pid, signal.Signals[RELOAD_SIGNALS[it.server.name]])
+            os.kill(it.pid, signal.Signals[it.server.reload_signal])
         return ""
 
     async def _passes(self, command: tuple[str, ...]) -> bool:
@@ -111,11 +110,10 @@ def _server_process(main: int) -> _ServerProcess | None:
 
 
 def _can_reload(process: _ServerProcess) -> bool:
-    """Check whether a signal reloads a server. HAProxy needs its master-worker mode for that."""
-    name = process.server.name
-    return name in RELOAD_SIGNALS and (
-        name != "haproxy" or not {"-W", "-Ws"}.isdisjoint(process.words)
-    )
+    """Check whether a signal reloads a server in the mode in which it was started."""
+    needed = process.server.reload_options
+    has_mode = not needed or not set(needed).isdisjoint(process.words)
+    return bool(process.server.reload_signal) and has_mode
 
 
 def _path_options(process: _ServerProcess) -> list[str]:

@@ -1,4 +1,6 @@
 """The signals that make servers reload their configuration. No I/O."""
 
-RELOAD_SIGNALS = {"nginx": "SIGHUP", "apache": "SIGUSR1", "haproxy": "SIGUSR2"}
+from engine.changes.host.servers import SERVERS
+
+RELOAD_SIGNALS = {it.name: it.reload_signal for it in SERVERS.all.values() if it.reload_signal}
 """The name of each server's signal."""

@@ -2,15 +2,10 @@
 
 import posixpath
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from engine.integrations.apache import configuration as apache
-from engine.integrations.caddy import configuration as caddy
-from engine.integrations.envoy import configuration as envoy
-from engine.integrations.haproxy import configuration as haproxy
-from engine.integrations.nginx import configuration as nginx
-from engine.integrations.traefik import configuration as traefik
+from engine.core.integrations import ExtensionPoint, Role, integrations, integrations_with
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.model import ProxyConfig
 
@@ -21,9 +16,22 @@ class ProxyProgram(NamedTuple):
     parse: Callable[[ConfigSource], ProxyConfig]
     file_options: tuple[str, ...]
     defaults: tuple[str, ...]
+    """The files that it tries if no option names one. ``~`` is the user's configuration directory."""
     prefix_option: str = ""
     in_prefix: str = ""
     """The default file below the prefix, for a program whose own prefix is compiled in."""
+    program_defaults: Mapping[str, tuple[str, ...]] = {}
+    """The ``defaults`` of each of its programs that has other ones."""
+    saved_files: Mapping[str, str] = {}
+    """The options with which it prefers a file that it has saved itself, each with that file."""
+    title: str = ""
+    """The start of its processes' title, into which it joins its arguments."""
+    helper_titles: tuple[str, ...] = ()
+    """The starts of the titles of those processes that lack the arguments."""
+    label_prefix: str = ""
+    """The start of the labels with which containers configure it."""
+    stored_certificates: Callable[[Mapping[str, str]], str] | None = None
+    """Returns, for its environment, the pattern of the certificates that it has obtained itself."""
 
     def locate(self, source: ConfigSource, is_file: Callable[[str], bool]) -> ConfigSource:
         """Return ``source``, which has the working directory, with its main files and its prefix."""
@@ -31,8 +39,9 @@ class ProxyProgram(NamedTuple):
         home = source.environment.get("HOME", "")
         config = source.environment.get("XDG_CONFIG_HOME") or f"{home}/.config"
         named = source.options(*self.file_options)
-        if "--resume" in source.words and is_file(saved := f"{config}/caddy/autosave.json"):
-            named = [saved]
+        for option, file in self.saved_files.items():
+            if option in source.words and is_file(saved := file.replace("~", config)):
+                named = [saved]
         defaults = [self.in_prefix] if prefix and self.in_prefix else []
         defaults += (it.replace("~", config) for it in self.defaults)
         # A daemon may have left the directory in which it was started.
@@ -47,44 +56,27 @@ class ProxyProgram(NamedTuple):
         )
 
 
-_NGINX_FILES = (
-    "/etc/nginx/nginx.conf",
-    "/usr/local/nginx/conf/nginx.conf",
-    "/usr/local/openresty/nginx/conf/nginx.conf",
-)
-_APACHE_FILES = (
-    "/etc/apache2/apache2.conf",
-    "/etc/httpd/conf/httpd.conf",
-    "/etc/apache2/httpd.conf",
-    "/usr/local/apache2/conf/httpd.conf",
-)
-_HAPROXY_FILES = ("/etc/haproxy/haproxy.cfg", "/usr/local/etc/haproxy/haproxy.cfg")
-_TRAEFIK_FILES = tuple(
-    f"{base}traefik.{it}" for base in ("/etc/traefik/", "~/", "") for it in ("toml", "yaml", "yml")
-)
-UNSUPPORTED_SERVERS = frozenset({
-    "lighttpd", "litespeed", "openlitespeed", "lshttpd", "varnishd", "h2o", "angie", "unitd",
-    "hiawatha", "pound", "frankenphp", "kamal-proxy", "traffic_server",
-})  # fmt: skip
-"""The process names of web servers for whose configuration there is no parser."""
-_PROGRAMS = {
-    "nginx(?:-debug)?": ProxyProgram(nginx.parse, ("-c",), _NGINX_FILES, "-p", "conf/nginx.conf"),
-    "openresty": ProxyProgram(nginx.parse, ("-c",), _NGINX_FILES[::-1], "-p", "conf/nginx.conf"),
-    # The kernel cuts the name "/usr/sbin/apache2" at 15 characters.
-    "apach(?:e2?)?|httpd(?:-prefork)?": ProxyProgram(
-        apache.parse, ("-f",), _APACHE_FILES, "-d", "conf/httpd.conf"
-    ),
-    "caddy(?:_linux.*)?": ProxyProgram(
-        caddy.parse, ("--config", "-config", "-c"), ("Caddyfile", "/etc/caddy/Caddyfile")
-    ),
-    "haproxy": ProxyProgram(haproxy.parse, ("-f",), _HAPROXY_FILES, "-C"),
-    "traefik": ProxyProgram(traefik.parse, ("--configfile",), _TRAEFIK_FILES),
-    "envoy": ProxyProgram(envoy.parse, ("-c", "--config-path"), ("/etc/envoy/envoy.yaml",)),
-}
+PROXIES = ExtensionPoint[ProxyProgram]("proxy")
 
 
 def program_named(name: str) -> ProxyProgram | None:
     """Return the proxy whose process has this name, or None."""
-    return next(
-        (it for key, it in _PROGRAMS.items() if re.fullmatch(key, name.rpartition("/")[2])), None
+    if (found := PROXIES.for_program(name)) is None:
+        return None
+    defaults = found.program_defaults.get(posixpath.basename(name))
+    return found._replace(defaults=defaults) if defaults else found
+
+
+def proxy_names(*, has_parser: bool) -> frozenset[str]:
+    """Return the process names of the web servers whose configuration has a parser, or has none."""
+    parsed = integrations_with("proxy")
+    return frozenset(
+        name
+        for key, it in integrations().items()
+        if it.role is Role.PROXY and (key in parsed) is has_parser
+        for name in it.programs.split("|")
+        if re.fullmatch(r"[\w-]+", name)
     )
+
+
+UNSUPPORTED_SERVERS = proxy_names(has_parser=False)

@@ -8,6 +8,7 @@ from threading import Lock
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
+from engine.core.integrations import Role, integration_of
 from engine.host.files import read_bytes, read_link
 from engine.host.processes import proc_path
 from engine.host.readings import current_host
@@ -16,7 +17,7 @@ from engine.topology.proxy.contents import ServedContents
 from engine.topology.proxy.directives import MAX_DEPTH, ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
-from engine.topology.proxy.programs import UNSUPPORTED_SERVERS, program_named
+from engine.topology.proxy.programs import ProxyProgram, program_named
 
 MAX_CACHED = 64
 _cache: dict[object, tuple[ConfigFiles, ContainerList, ServedContents, ProxyConfig]] = {}
@@ -30,8 +31,8 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
     for process in (Path(proc_path(it)) for it in pids):
         try:
             program = _text(process / "comm").strip()
-            if program_named(program) is None:
-                unsupported = program if program in UNSUPPORTED_SERVERS else unsupported
+            if (proxy := program_named(program)) is None:
+                unsupported = program if integration_of(program, Role.PROXY) else unsupported
                 continue
             words = _text(process / "cmdline").split("\0")
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
@@ -43,7 +44,7 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
             )
         except OSError:
             continue  # The process has exited.
-        if not words[0] or words[0].startswith(("nginx: worker", "nginx: cache")):
+        if not words[0] or words[0].startswith(proxy.helper_titles):
             continue  # Only the main process has the arguments.
         environment = {name: value for name, _, value in variables}
         # A proxy reads its files before it calls chroot, so they may be above its present root.
@@ -62,18 +63,20 @@ def read_config(
     program: str, words: Sequence[str], directory: str, environment: Mapping[str, str], root: Path
 ) -> ProxyConfig:
     """Read the files below ``root`` of a ``program`` that was started with ``words`` in ``directory``."""
-    if words and words[0].startswith("nginx: "):  # nginx joins its arguments into one title.
+    if (proxy := program_named(program)) is None:
+        return ProxyConfig()
+    if proxy.title and words and words[0].startswith(proxy.title):
         words = words[0].split()
     key = (current_host(), program, tuple(words), directory, frozenset(environment.items()), root)
     with _cache_lock:
         entry = _cache.get(key)
     if entry is None or not all(it.is_current() for it in entry[:3]):
-        containers = ContainerList(files := ConfigFiles(root), "traefik.")
+        containers = ContainerList(files := ConfigFiles(root), proxy.label_prefix)
         source = ConfigSource(
             (), files.include, words, environment, directory, files.find, containers.read
         )
         contents = ServedContents(root)
-        config = _parse(program, source._replace(holds=contents.holds), files)
+        config = _parse(proxy, source._replace(holds=contents.holds), files)
         entry = files, containers, contents, config
     with _cache_lock:
         _cache.pop(key, None)
@@ -83,9 +86,7 @@ def read_config(
     return entry[3]
 
 
-def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
-    if (program := program_named(name)) is None:
-        return ProxyConfig()
+def _parse(program: ProxyProgram, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
     source = program.locate(source, files.is_file)
     try:
         found = program.parse(source)

@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.declared_formats import DeclaredLog, declared_logs
 from engine.checks.traffic.read.files import file_at, is_access_log, log_name
 from engine.checks.traffic.read.processes import (
@@ -21,14 +22,6 @@ from engine.host.processes import proc_path
 from engine.topology.proxy.read import config_of_processes
 
 MAX_LOGS_PER_SERVICE = 128
-USUAL_DIRECTORIES = {
-    "nginx": "/var/log/nginx",
-    "apache2": "/var/log/apache2",
-    "httpd": "/var/log/httpd",
-    "caddy": "/var/log/caddy",
-    "traefik": "/var/log/traefik",
-}
-"""Where to look if the descriptors of a web server cannot be read."""
 
 
 class FoundLogs(msgspec.Struct):
@@ -72,8 +65,8 @@ def find_access_logs(
         files = {it.identity: it for it in written_files(pids)}
     except PermissionError:
         found.denied = proc_path(service.pids[0], "fd")
-        if found.server in USUAL_DIRECTORIES and not service.containers:
-            paths += glob(f"{USUAL_DIRECTORIES[found.server]}/*[._]log")
+        if (usual := TRAFFIC.for_program(found.server)) and not service.containers:
+            paths += (path for it in usual.log_directories for path in glob(f"{it}/*[._]log"))
     for path in paths:
         with suppress(OSError):
             files.setdefault((file := file_at(path)).identity, file)

@@ -7,20 +7,20 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.upstreams import Listener
+from engine.core.integrations import integration_of
 from engine.core.procfs.tcp import TcpState
 from engine.host import files, kernel, processes
 from engine.host.procfs import read_tcp_sockets
 from engine.host.visibility import is_hidden
 
-WEB_SERVERS = frozenset(
-    {"nginx", "openresty", "apache2", "httpd", "haproxy", "traefik", "caddy", "envoy"}
-)
 MAX_PROCESSES = 8
 """Processes examined for each replica. Workers inherit their logs, so a few are enough."""
 MAX_DESCRIPTORS = 512
 """Descriptors examined in each process. Logs are opened early and have low numbers."""
 MAX_TABLE_LINES = 4_096
+_MAX_NAME_CHARS = 15
 
 
 class WrittenFile(NamedTuple):
@@ -42,10 +42,10 @@ def process_tree(pid: int) -> list[int]:
 def web_server_of(pids: list[int]) -> str:
     """Return the name of the web server or proxy among ``pids``, or an empty string."""
     for pid in pids:
-        name = processes.name_of(pid).rpartition("/")[2]
-        name = "apache2" if name == "apach" else name
-        if name in WEB_SERVERS:
-            return name
+        name = processes.name_of(pid)
+        if (key := integration_of(name)) and TRAFFIC.of(key):
+            # The kernel cuts a long name, such as a whole path.
+            return key if len(name) >= _MAX_NAME_CHARS else name.rpartition("/")[2]
     return ""
 
 

@@ -10,9 +10,10 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
+from engine.integrations.haproxy import drain as haproxy_drain
 from engine.integrations.haproxy.runtime import admin_socket, read_servers, send_command
 from engine.platforms.action_context import ActionContext
-from engine.remediation.actions import drain_instance
+from engine.remediation.actions.drain_instance import BalancerDrainHandler
 from tests.unit.remediation.actions.test_drain_instance import drain
 
 pytestmark = pytest.mark.skipif(not shutil.which("haproxy"), reason="needs haproxy")
@@ -64,14 +65,14 @@ class Proxies:
 
     async def run(self, action):
         pids = [self.processes[-1].pid]
-        handler = drain_instance.DrainInstanceHandler(lambda _: admin_socket(pids))
+        handler = BalancerDrainHandler(lambda _: pids)
         context = ActionContext("id", self.home, list, id)
         return await handler.apply(action, context) or await handler.verify(action)
 
 
 @pytest.fixture
 async def proxies(monkeypatch):
-    monkeypatch.setattr(drain_instance, "WATCH_S", 0)
+    monkeypatch.setattr(haproxy_drain, "WATCH_S", 0)
     with TemporaryDirectory() as directory:
         found = Proxies(Path(directory))
         yield found
@@ -83,8 +84,8 @@ async def proxies(monkeypatch):
 @pytest.fixture
 def _visitors(proxies, monkeypatch):
     """Send one request before each reading of the counters."""
-    read = drain_instance.read_use
-    monkeypatch.setattr(drain_instance, "read_use", lambda *it: proxies.visit() and read(*it))
+    read = haproxy_drain.read_use
+    monkeypatch.setattr(haproxy_drain, "read_use", lambda *it: proxies.visit() and read(*it))
 
 
 @pytest.mark.parametrize(

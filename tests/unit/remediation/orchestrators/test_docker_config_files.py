@@ -75,7 +75,7 @@ def test_a_single_file_keeps_its_inode_and_a_secret_is_not_copied(tmp_path: Path
 @pytest.mark.parametrize(
     ("entrypoint", "command", "check"),
     [
-        ("/entry.sh", "nginx -c /n.conf", "/entry.sh nginx -t -c /n.conf"),
+        ("/entry.sh", "nginx -c /n.conf", "/entry.sh nginx -t -q -c /n.conf"),
         ("", "haproxy -W -db -f a -f b", "haproxy -c -f a -f b"),
         ("/usr/bin/caddy", "run --config=/c", "/usr/bin/caddy validate --config=/c"),
         ("", "exporter --target nginx", ""),

@@ -1,0 +1,17 @@
+"""How Apache finds, checks and reloads its configuration. No I/O."""
+
+from engine.changes.host.servers import Loading, Server
+from engine.integrations.apache import INTEGRATION
+
+SERVER = Server(
+    name="apache",
+    programs=f"{INTEGRATION.programs}|apache2?ctl",
+    file_options=("-f",),
+    prefix_options=("-d",),
+    further=("/etc/apache2/envvars", "/etc/php/*/apache2/php.ini"),
+    check=("-t",),
+    loading=Loading.ALL_WORKERS,
+    is_web_server=True,
+    entry_points={"httpd-foreground": "httpd", "apache2-foreground": "apache2ctl"},
+    reload_signal="SIGUSR1",
+)

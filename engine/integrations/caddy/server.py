@@ -1,0 +1,14 @@
+"""How Caddy finds and checks its configuration. No I/O."""
+
+from engine.changes.host.servers import Loading, Server
+from engine.integrations.caddy import INTEGRATION
+
+SERVER = Server(
+    name="caddy",
+    programs=INTEGRATION.programs,
+    file_options=("--config", "-config", "-c"),
+    check=("validate",),
+    check_options=("--adapter", "--envfile"),
+    loading=Loading.ACCESS,
+    is_web_server=True,
+)

@@ -1,0 +1,5 @@
+"""Kamal's proxy."""
+
+from engine.core.integrations import Integration, Role
+
+INTEGRATION = Integration(title="kamal-proxy", role=Role.PROXY, programs=r"kamal-proxy")

@@ -1,0 +1,12 @@
+"""How PostgreSQL finds its configuration. No I/O."""
+
+from engine.changes.host.servers import Loading, Server
+from engine.integrations.postgres import INTEGRATION
+
+SERVER = Server(
+    name="postgres",
+    programs=INTEGRATION.programs,
+    prefix_options=("-D",),
+    prefix_files=("postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"),
+    loading=Loading.ACCESS,
+)

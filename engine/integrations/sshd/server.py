@@ -1,0 +1,13 @@
+"""How sshd finds and checks its configuration. No I/O."""
+
+from engine.changes.host.servers import Loading, Server
+from engine.integrations.sshd import INTEGRATION
+
+SERVER = Server(
+    name="sshd",
+    programs=INTEGRATION.programs,
+    defaults=("/etc/ssh/sshd_config",),
+    file_options=("-f",),
+    check=("-t",),
+    loading=Loading.ACCESS,
+)
