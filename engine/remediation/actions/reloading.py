@@ -8,15 +8,12 @@ from typing import NamedTuple
 
 from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.checks.host.read import proc
-from engine.host.processes import proc_text, process_tree
+from engine.host.processes import proc_link, proc_text, process_tree
 from engine.host.users import process_user
-from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
-from engine.remediation.resources.bindings import LocalBinding
-from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
+from engine.remediation.resources.bindings import LocalBinding, Systemd
 from engine.remediation.restore.validation import passes_test
 
 TIMEOUT_S = 60.0
@@ -64,7 +61,7 @@ class Reload:
             argv = (*self._unit.systemctl, "--no-ask-password", "reload", self._unit.unit)
             return (await tools.run(argv, TIMEOUT_S, context.begun)).why
         for it in self._signalled():
-            os.kill(it.pid, signal.Signals[RELOAD_SIGNALS[it.server.name]])
+            os.kill(it.pid, signal.Signals[it.server.reload_signal])
         return ""
 
     async def _passes(self, command: tuple[str, ...]) -> bool:
@@ -104,7 +101,7 @@ class Reload:
 def _server_process(main: int) -> _ServerProcess | None:
     """Return the first process of a known server below ``main``, which may be a wrapper."""
     for pid in process_tree(main, max_depth=3):
-        program = proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")
+        program = proc_link(pid, "exe").removesuffix(" (deleted)")
         if server := server_of(Path(program).name):
             # nginx replaces its arguments by one line.
             words = proc_text(pid, "cmdline").replace("\0", " ").split()
@@ -113,11 +110,10 @@ def _server_process(main: int) -> _ServerProcess | None:
 
 
 def _can_reload(process: _ServerProcess) -> bool:
-    """Check whether a signal reloads a server. HAProxy needs its master-worker mode for that."""
-    name = process.server.name
-    return name in RELOAD_SIGNALS and (
-        name != "haproxy" or not {"-W", "-Ws"}.isdisjoint(process.words)
-    )
+    """Check whether a signal reloads a server in the mode in which it was started."""
+    needed = process.server.reload_options
+    has_mode = not needed or not set(needed).isdisjoint(process.words)
+    return bool(process.server.reload_signal) and has_mode
 
 
 def _path_options(process: _ServerProcess) -> list[str]:

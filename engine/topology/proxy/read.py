@@ -8,39 +8,43 @@ from threading import Lock
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
+from engine.core.integrations import Role, integration_of
+from engine.host.files import read_bytes, read_link
+from engine.host.processes import proc_path
+from engine.host.readings import current_host
 from engine.topology.proxy.containers import ContainerList
 from engine.topology.proxy.contents import ServedContents
 from engine.topology.proxy.directives import MAX_DEPTH, ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig
-from engine.topology.proxy.programs import UNSUPPORTED_SERVERS, program_named
+from engine.topology.proxy.programs import ProxyProgram, program_named
 
 MAX_CACHED = 64
 _cache: dict[object, tuple[ConfigFiles, ContainerList, ServedContents, ProxyConfig]] = {}
-"""The least recently used configuration comes first."""
+"""The least recently used configuration comes first. A recording has entries of its own."""
 _cache_lock = Lock()
 
 
 def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
     """Return the configuration of the first reverse proxy among ``pids``, or an empty one."""
     unsupported = ""
-    for process in (Path(f"/proc/{it}") for it in pids):
+    for process in (Path(proc_path(it)) for it in pids):
         try:
             program = _text(process / "comm").strip()
-            if program_named(program) is None:
-                unsupported = program if program in UNSUPPORTED_SERVERS else unsupported
+            if (proxy := program_named(program)) is None:
+                unsupported = program if integration_of(program, Role.PROXY) else unsupported
                 continue
             words = _text(process / "cmdline").split("\0")
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
-            directory = str((process / "cwd").readlink())
-            jail = (process / "root").readlink()
+            directory = read_link(str(process / "cwd"))
+            jail = Path(read_link(str(process / "root")))
         except PermissionError:
             return ProxyConfig(
                 problems=("Only root can locate the files of another user's proxy.",)
             )
         except OSError:
             continue  # The process has exited.
-        if not words[0] or words[0].startswith(("nginx: worker", "nginx: cache")):
+        if not words[0] or words[0].startswith(proxy.helper_titles):
             continue  # Only the main process has the arguments.
         environment = {name: value for name, _, value in variables}
         # A proxy reads its files before it calls chroot, so they may be above its present root.
@@ -59,18 +63,20 @@ def read_config(
     program: str, words: Sequence[str], directory: str, environment: Mapping[str, str], root: Path
 ) -> ProxyConfig:
     """Read the files below ``root`` of a ``program`` that was started with ``words`` in ``directory``."""
-    if words and words[0].startswith("nginx: "):  # nginx joins its arguments into one title.
+    if (proxy := program_named(program)) is None:
+        return ProxyConfig()
+    if proxy.title and words and words[0].startswith(proxy.title):
         words = words[0].split()
-    key = (program, tuple(words), directory, frozenset(environment.items()), root)
+    key = (current_host(), program, tuple(words), directory, frozenset(environment.items()), root)
     with _cache_lock:
         entry = _cache.get(key)
     if entry is None or not all(it.is_current() for it in entry[:3]):
-        containers = ContainerList(files := ConfigFiles(root))
+        containers = ContainerList(files := ConfigFiles(root), proxy.label_prefix)
         source = ConfigSource(
             (), files.include, words, environment, directory, files.find, containers.read
         )
         contents = ServedContents(root)
-        config = _parse(program, source._replace(holds=contents.holds), files)
+        config = _parse(proxy, source._replace(holds=contents.holds), files)
         entry = files, containers, contents, config
     with _cache_lock:
         _cache.pop(key, None)
@@ -80,9 +86,7 @@ def read_config(
     return entry[3]
 
 
-def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
-    if (program := program_named(name)) is None:
-        return ProxyConfig()
+def _parse(program: ProxyProgram, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
     source = program.locate(source, files.is_file)
     try:
         found = program.parse(source)
@@ -96,4 +100,4 @@ def _parse(name: str, source: ConfigSource, files: ConfigFiles) -> ProxyConfig:
 
 
 def _text(path: Path) -> str:
-    return os.fsdecode(path.read_bytes())
+    return os.fsdecode(read_bytes(str(path)))
