@@ -9,7 +9,8 @@ from engine.checks.network.catalogue import CHECK_IDS
 from engine.checks.network.read.connect import probe_ports
 from engine.checks.network.targets import probe_targets
 from engine.checks.reachability import MAX_PROBES, PathProbe, ProbeOutcome
-from engine.core.clock import Clock, SystemClock
+from engine.core.clock import Clock
+from engine.host.clock import HostClock
 from engine.topology.builder import MapMemory
 from engine.topology.proxy.model import Address  # noqa: TC001
 
@@ -34,7 +35,7 @@ class NetworkCollector(Collector):
         clock: Clock | None = None,
     ) -> None:
         """Probe the remote addresses in the map's ``memory``."""
-        self._memory, self._clock = memory, clock or SystemClock()
+        self._memory, self._clock = memory, clock or HostClock()
         self._file = StoredValue(state_dir, "reached.json", list[str])
         self._reached: dict[str, None] | None = None
         self._tried_ms: dict[Address, int] = {}

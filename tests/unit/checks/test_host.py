@@ -32,6 +32,8 @@ from engine.checks.host.read.tables import TableCollector
 from engine.checks.host.tables import busiest_destination
 from engine.checks.model import FindingSeverity
 from engine.checks.registry import CHECKS
+from engine.host import files as host_files
+from tests.replayed import replayed
 
 INFO, WARNING, CRITICAL = FindingSeverity
 MIB, GIB = 1 << 20, 1 << 30
@@ -326,14 +328,37 @@ def test_the_search_does_not_touch_a_network_filesystem(tmp_path, monkeypatch):
 
 
 def test_a_service_is_a_writer_of_its_btrfs_filesystem(tmp_path, monkeypatch):
-    table, read = f"1 0 0:999 / {tmp_path} rw - btrfs /dev/sda1 rw\n", proc.read
-    monkeypatch.setattr(proc, "read", lambda it: table if it.endswith("mountinfo") else read(it))
+    table, read = f"1 0 0:999 / {tmp_path} rw - btrfs /dev/sda1 rw\n", host_files.read_text
+    monkeypatch.setattr(
+        host_files, "read_text", lambda it, *_: table if it.endswith("mountinfo") else read(it)
+    )
     full = os.statvfs_result((4096, 4096, 10**6, 0, 0, 0, 0, 0, 0, 255))
     monkeypatch.setattr(os, "statvfs", lambda _: full)
     context = CheckContext(now_ms=1, services=(ServiceTarget(name="db", pids=(os.getpid(),)),))
     with (tmp_path / "wal").open("wb"):
         (finding,) = DiskCollector(network=False).collect(context).findings
     assert (finding.service, finding.severity) == ("db", CRITICAL)
+
+
+def test_a_single_run_of_the_host_checks_is_replayed(tmp_path, monkeypatch):
+    table, read = f"1 0 8:99 / {tmp_path} rw - ext4 /dev/sda1 rw\n", host_files.read_text
+    monkeypatch.setattr(
+        host_files, "read_text", lambda it, *_: table if it.endswith("mountinfo") else read(it)
+    )
+    full = os.statvfs_result((4096, 4096, 1_000, 0, 0, 0, 0, 0, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: full)
+    (old := tmp_path / "exports" / "old.csv").parent.mkdir()
+    old.write_bytes(b"a,b\n" * MIB)
+    os.utime(old, (1, 1))
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=tmp_path, env={}) as child:
+        services = (ServiceTarget(name="db", pids=(child.pid,)),)
+        context = CheckContext(now_ms=10**10, services=services, deep=True, once=True)
+        results = replayed(
+            lambda: [it.collect(context) for it in host_collectors([str(old.parent)])]
+        )
+    (finding,) = results[0].findings
+    assert finding.cleanups
+    assert any(str(old) in it for it in finding.details)
 
 
 def test_only_a_regular_file_of_a_service_is_read(tmp_path):
@@ -358,8 +383,11 @@ def test_a_link_in_a_container_is_resolved_inside_that_container(tmp_path):
 
 
 def test_the_zfs_cache_counts_as_available_memory(monkeypatch):
-    files, read = {"/proc/meminfo": "MemTotal: 16777216 kB\nMemAvailable: 300000 kB"}, proc.read
-    monkeypatch.setattr(proc, "read", lambda it: files.get(it) or read(it))
+    files, read = (
+        {"/proc/meminfo": "MemTotal: 16777216 kB\nMemAvailable: 300000 kB"},
+        host_files.read_text,
+    )
+    monkeypatch.setattr(host_files, "read_text", lambda it, *_: files.get(it) or read(it))
     monkeypatch.setattr("engine.checks.host.read.resources.ONCE_SAMPLE_S", 0)
 
     def is_low():
@@ -374,8 +402,8 @@ def test_the_zfs_cache_counts_as_available_memory(monkeypatch):
 
 
 def test_a_container_reports_only_its_own_oom_kills(tmp_path, monkeypatch):
-    files, read = {"/proc/vmstat": "oom_kill 1"}, proc.read
-    monkeypatch.setattr(proc, "read", lambda it: files.get(it) or read(it))
+    files, read = {"/proc/vmstat": "oom_kill 1"}, host_files.read_text
+    monkeypatch.setattr(host_files, "read_text", lambda it, *_: files.get(it) or read(it))
     monkeypatch.setattr(cgroups, "ROOT", str(tmp_path))
     collector = ResourceCollector()
 

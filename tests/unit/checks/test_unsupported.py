@@ -3,13 +3,14 @@
 from itertools import count
 
 from engine.checks.collector import CheckContext
-from engine.checks.host.read import proc, resources
+from engine.checks.host.read import resources
 from engine.checks.model import CheckReport, FindingSeverity
 from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
+from engine.host import files as host_files
 
 
 def collect_without_pressure(monkeypatch, faults_per_reading):
-    real, faults = proc.read, count(1, faults_per_reading)
+    real, faults = host_files.read_text, count(1, faults_per_reading)
 
     def read(path, *limits):
         files = {
@@ -18,7 +19,7 @@ def collect_without_pressure(monkeypatch, faults_per_reading):
         }
         return "" if path.startswith("/proc/pressure") else files.get(path) or real(path, *limits)
 
-    monkeypatch.setattr(proc, "read", read)
+    monkeypatch.setattr(host_files, "read_text", read)
     monkeypatch.setattr(resources, "ONCE_SAMPLE_S", 0.2)
     return resources.ResourceCollector().collect(CheckContext(now_ms=1, once=True))
 

@@ -1,16 +1,14 @@
 """Reads the stacks of a Python, Java or PHP-FPM process with the tool that is safe for it."""
 
+import glob
 import os
 import re
-import shutil
 import signal
-import stat
 import sysconfig
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import islice
 from pathlib import Path
 
 from engine.checks.collector import CheckUnavailableError
@@ -21,10 +19,16 @@ from engine.checks.evidence.stacks import (
     parse_slow_log,
     parse_thread_print,
 )
-from engine.checks.host.read import proc
+from engine.host import clock, files, identity
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
-from engine.host.processes import path_in_root, proc_text, status_numbers
+from engine.host.processes import (
+    path_in_root,
+    proc_link,
+    proc_path,
+    proc_text,
+    status_numbers,
+)
 from engine.host.users import User
 
 MAX_OUTPUT_BYTES = 4 << 20
@@ -53,7 +57,7 @@ StackDump = Callable[[float], list[ThreadStack]]
 
 def dump_for(pid: int, container: str) -> StackDump | None:
     """Return the function that reads the stacks of a process, or None if no safe tool exists."""
-    program = Path(proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")).name
+    program = Path(proc_link(pid, "exe").removesuffix(" (deleted)")).name
     if program.startswith("php-fpm"):
         master = _FPM_MASTER.match(proc_text(pid, "cmdline"))
         return partial(_php, pid, master[1]) if master else None
@@ -67,17 +71,17 @@ def dump_for(pid: int, container: str) -> StackDump | None:
 
 def why_no_dump(pid: int) -> str:
     """Return why a Node.js or Go process has no safe stack tool and what an operator can do, or ""."""
-    program = Path(proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")).name
+    program = Path(proc_link(pid, "exe").removesuffix(" (deleted)")).name
     if program in ("node", "nodejs"):
         return NO_NODE_STACK
-    with suppress(OSError), Path(f"/proc/{pid}/exe").open("rb") as executable:
-        if _GO_NOTE in executable.read(_GO_NOTE_WITHIN_BYTES):
+    with suppress(OSError):
+        if _GO_NOTE in files.read_bytes(proc_path(pid, "exe"), _GO_NOTE_WITHIN_BYTES):
             return NO_GO_STACK
     return ""
 
 
 def _python(pid: int, deadline_s: float) -> list[ThreadStack]:
-    tool = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
+    tool = files.which("py-spy", sysconfig.get_path("scripts")) or files.which("py-spy")
     if tool is None:
         raise CheckUnavailableError("py-spy is not installed")
     command = [tool, "dump", "--nonblocking", "--json", "--pid", str(pid)]
@@ -89,7 +93,7 @@ def _python(pid: int, deadline_s: float) -> list[ThreadStack]:
 
 def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     """Run the JVM's own jcmd, with no more privileges than the JVM has."""
-    status, java = proc_text(pid, "status"), Path(proc.link(f"/proc/{pid}/exe"))
+    status, java = proc_text(pid, "status"), Path(proc_link(pid, "exe"))
     caught = re.search(r"^SigCgt:\s*([0-9a-f]+)$", status, re.MULTILINE)
     # jcmd sends SIGQUIT, which ends a JVM that is still starting or that runs with -Xrs.
     if not caught or not int(caught[1], 16) >> (signal.SIGQUIT - 1) & 1:
@@ -99,7 +103,7 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     uids, gids, inner = (status_numbers(pid, it) for it in ("Uid", "Gid", "NSpid"))
     # Java 8 runs from jre/bin, and keeps its tools in bin.
     tools = (java.with_name("jcmd"), java.parent.parent.parent / "bin" / "jcmd")
-    tool = next((str(it) for it in tools if Path(path_in_root(pid, str(it))).is_file()), None)
+    tool = next((str(it) for it in tools if files.is_file(path_in_root(pid, str(it)))), None)
     if tool is None or not uids or not gids:
         raise CheckUnavailableError("the Java installation has no jcmd")
     if container:
@@ -107,9 +111,9 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
         owner = f"{_inner_id(pid, 'uid', uids[1])}:{_inner_id(pid, 'gid', gids[1])}"
         command = ["docker", "exec", "--user", owner, container, tool, str([pid, *inner][-1])]
         output = _output([*command, "Thread.print"], deadline_s)
-    elif uids[1] == 0 and _confinement(pid) != _confinement(os.getpid()):
+    elif uids[1] == 0 and _confinement(pid) != _confinement(identity.own_pid()):
         raise CheckUnavailableError("the JVM runs as root in a sandbox, which jcmd would not be in")
-    elif java.samefile(f"/proc/{pid}/exe"):
+    elif files.is_same_file(java, proc_path(pid, "exe")):
         output = _output([tool, str(pid), "Thread.print"], deadline_s, (uids[1], gids[1]))
     else:
         raise CheckUnavailableError("the JVM runs in an unknown container, or was upgraded")
@@ -119,7 +123,7 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
 def _confinement(pid: int) -> tuple[str, list[str]]:
     """Return what limits a root process: its mount namespace, capabilities and system call filter."""
     limits = re.findall(r"^(?:CapBnd|Seccomp):.*$", proc_text(pid, "status"), re.MULTILINE)
-    return proc.link(f"/proc/{pid}/ns/mnt"), limits
+    return proc_link(pid, "ns/mnt"), limits
 
 
 def _inner_id(pid: int, kind: str, outer: int) -> int:
@@ -135,7 +139,7 @@ def _output(command: list[str], deadline_s: float, owner: tuple[int, int] | None
     name, left_s = Path(command[0]).name, deadline_s - time.monotonic()
     if left_s <= 0:
         raise CheckUnavailableError(f"no time was left for {name}")
-    if owner and os.geteuid() not in (0, owner[0]):
+    if owner and identity.own_uid() not in (0, owner[0]):
         raise CheckUnavailableError(f"{name} must run as the process's user")
     try:
         done = HOST.run(
@@ -157,7 +161,7 @@ def _php(pid: int, config: str, _deadline_s: float) -> list[ThreadStack]:
     logs = set(_slow_logs(pid, config))
     if not logs:
         raise CheckUnavailableError("set slowlog and request_slowlog_timeout in the PHP-FPM pool")
-    since_s = time.time() - SLOW_LOG_WINDOW_S
+    since_s = clock.time_s() - SLOW_LOG_WINDOW_S
     return [stack for it in logs for stack in parse_slow_log(_tail(pid, it, since_s))]
 
 
@@ -170,22 +174,19 @@ def _slow_logs(pid: int, config: str, *, is_included: bool = False) -> Iterator[
         elif key == "include" and not is_included:
             # A relative pattern starts at PHP's prefix, which contains etc/php-fpm.conf.
             pattern = Path(config).parent.parent / value
-            files = Path(path_in_root(pid, str(pattern.parent))).glob(pattern.name)
-            for file in islice(files, MAX_POOL_FILES):
-                yield from _slow_logs(pid, str(pattern.with_name(file.name)), is_included=True)
+            directory = glob.escape(path_in_root(pid, str(pattern.parent)))
+            for file in files.glob(Path(directory, pattern.name), MAX_POOL_FILES, hidden=True):
+                name = Path(file).name
+                yield from _slow_logs(pid, str(pattern.with_name(name)), is_included=True)
 
 
 def _tail(pid: int, path: str, since_s: float = 0.0) -> str:
     """Return the end of a process's regular file, or "" if it was last changed before ``since_s``."""
     with suppress(OSError):
-        # Hold the file while it is examined, so that the service cannot swap it for a device.
-        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
-        try:
-            status = os.fstat(held)
-            if stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime >= since_s:
-                with Path(f"/proc/self/fd/{held}").open("rb") as opened:
-                    opened.seek(max(0, status.st_size - MAX_FILE_BYTES))
-                    return opened.read(MAX_FILE_BYTES).decode(errors="replace")
-        finally:
-            os.close(held)
+        seen = path_in_root(pid, path)
+        data, status = files.read_regular(
+            seen, MAX_FILE_BYTES, offset=-MAX_FILE_BYTES, follow=False
+        )
+        if status.st_mtime >= since_s:
+            return data.decode(errors="replace")
     return ""

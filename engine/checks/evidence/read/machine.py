@@ -1,6 +1,5 @@
 """Reads the top processes of a machine, and the workers and stacks of its suspect services."""
 
-import os
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -16,6 +15,8 @@ from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.evidence.stacks import ThreadStack, group_stacks
 from engine.checks.host.processes import ProgramUsage
 from engine.checks.host.read.scheduling import Rates, read_programs
+from engine.host import clock, files
+from engine.host.processes import proc_path
 
 MAX_PARALLEL_DUMPS = 4
 MAX_DUMPS_PER_SERVICE = 16
@@ -52,7 +53,7 @@ def read_machine(
             (name, pool.submit(_dump, pid, reader.pids[name][pid], deadline_s))
             for name, pid in (*(jobs[0] if jobs else ()), *turns)
         ]
-        time.sleep(max(0.0, sampled_s - time.monotonic()))
+        clock.sleep(max(0.0, sampled_s - time.monotonic()))
         rates.begin()
         top = _top(read_programs(services, rates), redact)
         on_progress(snapshot := replace(snapshot, top=top))
@@ -68,7 +69,7 @@ def _dumped(service: ServiceEvidence) -> list[int]:
 
 def _dump(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     try:
-        os.readlink(f"/proc/{pid}/exe")  # noqa: PTH115
+        files.read_link(proc_path(pid, "exe"))
     except PermissionError:
         raise CheckUnavailableError("reading another user's processes needs root") from None
     except OSError:

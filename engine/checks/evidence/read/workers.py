@@ -2,6 +2,7 @@
 
 import ipaddress
 import os
+import platform
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -17,11 +18,14 @@ from engine.host.processes import (
     MAX_DESCRIPTORS,
     local_addresses,
     network_of,
+    proc_link,
+    proc_path,
     proc_text,
     process_tree,
     socket_inodes,
 )
 from engine.host.procfs import read_process_stat, read_tcp_sockets
+from engine.host.readings import reading
 from engine.host.socket_tables import unix_peers
 
 MAX_PROCESSES = 64
@@ -41,7 +45,7 @@ _ON_DESCRIPTOR, _POLL = {
     # read, write, connect, sendto, recvfrom and recvmsg; poll, a poll that resumed after a stop, and ppoll.
     "x86_64": ({"0", "1", "42", "44", "45", "47"}, {"7", "219", "271"}),
     "aarch64": ({"63", "64", "203", "206", "207", "212"}, {"73"}),
-}.get(os.uname().machine, (set[str](), set[str]()))
+}.get(platform.machine(), (set[str](), set[str]()))
 
 
 class _Network:
@@ -97,13 +101,16 @@ class WorkerReader:
 
     def _process(self, stat: ProcessStat, *, is_worker: bool) -> ProcessState:
         pid = stat.pid
-        network, numbers = self._network(pid), proc.entries(f"/proc/{pid}/fd", MAX_DESCRIPTORS + 1)
-        links = (proc.link(f"/proc/{pid}/fd/{it}") for it in numbers[:MAX_DESCRIPTORS])
+        network, numbers = (
+            self._network(pid),
+            proc.entries(proc_path(pid, "fd"), MAX_DESCRIPTORS + 1),
+        )
+        links = (proc_link(pid, f"fd/{it}") for it in numbers[:MAX_DESCRIPTORS])
         targets = list(filter(None, links))
         inodes = sorted({int(it[8:-1]) for it in targets if it.startswith("socket:[")})
         peers = {it: peer for it in inodes if (peer := self._peer(network, it))}
         awaited = (
-            _awaited_socket(pid, it) for it in proc.entries(f"/proc/{pid}/task", MAX_THREADS)
+            _awaited_socket(pid, it) for it in proc.entries(proc_path(pid, "task"), MAX_THREADS)
         )
         accepted = (network.tcp[it] for it in inodes if it in network.tcp and it not in peers)
         return ProcessState(
@@ -181,11 +188,16 @@ def _awaited_socket(pid: int, thread: str) -> int:
     if call[0] in _POLL and int(call[2], 16) == 1:
         # A read with a timeout polls one descriptor, whose number is the first field of the argument.
         try:
-            with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:  # noqa: PTH123
-                descriptor = int.from_bytes(os.pread(memory.fileno(), 4, descriptor), sys.byteorder)
+            descriptor = _number_at(pid, descriptor)
         except (OSError, OverflowError):
             return 0
     elif call[0] not in _ON_DESCRIPTOR:
         return 0
-    target = proc.link(f"/proc/{pid}/fd/{descriptor}")
+    target = proc_link(pid, f"fd/{descriptor}")
     return int(target[8:-1]) if target.startswith("socket:[") else 0
+
+
+@reading("process.memory_word")
+def _number_at(pid: int, address: int) -> int:
+    with open(proc_path(pid, "mem"), "rb", buffering=0) as memory:  # noqa: PTH123
+        return int.from_bytes(os.pread(memory.fileno(), 4, address), sys.byteorder)

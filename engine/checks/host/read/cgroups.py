@@ -1,6 +1,5 @@
 """Reads the limits and counters of the services' cgroups, in version 1 and version 2."""
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -10,6 +9,8 @@ from msgspec.structs import replace
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.memory import ServiceMemory
 from engine.checks.host.read import proc
+from engine.host import files
+from engine.host.processes import proc_text
 
 ROOT = "/sys/fs/cgroup"
 _NO_LIMIT = 1 << 62
@@ -27,7 +28,7 @@ class CpuQuota(NamedTuple):
 
 def are_mounted() -> bool:
     """Check whether this process can see a cgroup hierarchy."""
-    return any(os.access(f"{ROOT}/{it}", os.F_OK) for it in ("cgroup.controllers", "memory"))
+    return any(files.exists(f"{ROOT}/{it}") for it in ("cgroup.controllers", "memory"))
 
 
 def own_cgroups(services: Sequence[ServiceTarget], controller: str) -> dict[str, str]:
@@ -77,9 +78,9 @@ def freezing_files(pid: int) -> list[str]:
     """Return the control file of each cgroup that keeps a process frozen, the outermost first."""
     unified = cgroup_of(pid, "")
     hybrid = unified.replace(ROOT, f"{ROOT}/unified", 1)
-    files = [f"{it}/cgroup.freeze" for it in (*with_parents(unified), *with_parents(hybrid))]
-    files += (f"{it}/freezer.self_freezing" for it in with_parents(cgroup_of(pid, "freezer")))
-    return [it.replace(".self_freezing", ".state") for it in reversed(files) if proc.number(it)]
+    controls = [f"{it}/cgroup.freeze" for it in (*with_parents(unified), *with_parents(hybrid))]
+    controls += (f"{it}/freezer.self_freezing" for it in with_parents(cgroup_of(pid, "freezer")))
+    return [it.replace(".self_freezing", ".state") for it in reversed(controls) if proc.number(it)]
 
 
 def read_cpu_quota(directory: str) -> CpuQuota | None:
@@ -101,7 +102,7 @@ def read_cpu_quota(directory: str) -> CpuQuota | None:
 
 def cgroup_of(pid: int | str, controller: str) -> str:
     """Return the directory of a process's cgroup, or "" for the root cgroup and for one that is not visible."""
-    rows = [it.split(":", 2) for it in proc.read(f"/proc/{pid}/cgroup").splitlines()]
+    rows = [it.split(":", 2) for it in proc_text(pid, "cgroup").splitlines()]
     paths = {name: it[2] for it in rows if len(it) == 3 for name in it[1].split(",")}
     mount = f"{ROOT}/{controller}" if controller and controller in paths else ROOT
     path = paths.get(controller, paths.get("", "/"))

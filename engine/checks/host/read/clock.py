@@ -1,12 +1,12 @@
 """The collector of the host's clock."""
 
 import ctypes
-import os
-import time
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.host.clock import CLOCK, ClockEvaluator, ClockReading
-from engine.checks.host.read import proc
+from engine.host import clock, files
+from engine.host.processes import all_pids, name_of
+from engine.host.readings import reading
 
 _TIME_ERROR = 5
 """The result of adjtimex(2) while the clock is not synchronised."""
@@ -24,10 +24,12 @@ _TIME_SERVICES = (
 def _has_time_service() -> bool:
     """Check whether a time service is installed or running. A container usually has none."""
     names = {it.rpartition("/")[2][:15] for it in _TIME_SERVICES}  # The kernel cuts names short.
-    pids = proc.entries("/proc", proc.MAX_PROCESSES)
-    return any(os.access(it, os.F_OK) for it in _TIME_SERVICES) or any(
-        proc.read(f"/proc/{pid}/comm").strip() in names for pid in pids
-    )
+    return any(map(files.exists, _TIME_SERVICES)) or any(name_of(it) in names for it in all_pids())
+
+
+@reading("clock.state")
+def _clock_state() -> int:
+    return int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES)))
 
 
 class ClockCollector(Collector):
@@ -42,13 +44,14 @@ class ClockCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the state of the clock."""
-        state = ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES))
+        state = _clock_state()
         if state < 0:
             raise CheckUnavailableError("adjtimex(2) is blocked, for example by ProtectClock=yes")
-        reading = ClockReading(
-            time.time_ns() // 1_000_000,
-            time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000,
+        uptime_ms = int(clock.uptime_s() * 1_000)
+        now = ClockReading(
+            clock.time_ns() // 1_000_000,
+            uptime_ms,
             state != _TIME_ERROR,
             has_time_service=context.once and _has_time_service(),
         )
-        return CollectorResult(tuple(self._evaluator.evaluate(reading, once=context.once)))
+        return CollectorResult(tuple(self._evaluator.evaluate(now, once=context.once)))

@@ -19,6 +19,8 @@ from engine.checks.host.read import proc
 from engine.checks.host.read.expendable import AllowList, CleanupFinder
 from engine.checks.host.read.large_files import LargeFileFinder
 from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity, HostUsage
+from engine.host import files
+from engine.host.processes import proc_link, proc_path, proc_text, root_of
 
 MAX_MOUNTS = 256
 """Maximum number of filesystems that are read in one mount namespace."""
@@ -52,21 +54,21 @@ class DiskCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read all filesystems, and search for large files on those that are short of space."""
         parsed, self._mounts, self._broken = self._mounts, {}, {}
-        if not (table := proc.read("/proc/self/mountinfo")):
-            raise CheckUnavailableError("/proc/self/mountinfo cannot be read")
+        if not (table := proc_text("self", "mountinfo")):
+            raise CheckUnavailableError(f"{proc_path('self', 'mountinfo')} cannot be read")
         found: dict[str, tuple[str, Filesystem]] = {}
         self._read(table, "", parsed, found)
         denied: list[str] = []
         names = {it.name for it in context.services}
         self._scanned = {name: it for name, it in self._scanned.items() if name in names}
         for service in context.services:
-            if service.pids and not proc.link(f"/proc/{service.pids[0]}/root"):
-                denied += [service.name] * os.path.exists(f"/proc/{service.pids[0]}")  # noqa: PTH110
+            if service.pids and not proc_link(service.pids[0], "root"):
+                denied += [service.name] * files.exists(proc_path(service.pids[0]))
                 continue
             self._note_writes(service, context.now_ms)
             for pid, container in zip(service.pids, service.containers, strict=False):
-                table = proc.read(f"/proc/{pid}/mountinfo")
-                for device in self._read(table, f"/proc/{pid}/root", parsed, found, container):
+                table = proc_text(pid, "mountinfo")
+                for device in self._read(table, root_of(pid), parsed, found, container):
                     self._writers.setdefault(device, set()).add(service.name)
         self._writers = {key: it for key, it in self._writers.items() if key in found}
         filesystems = [
@@ -126,7 +128,7 @@ class DiskCollector(Collector):
 
     def _measure(self, root: str, mount: Mount, container: str) -> Filesystem | None:
         try:
-            return _filesystem(os.statvfs(root + mount.path), mount, container)
+            return _filesystem(files.filesystem_status(root + mount.path), mount, container)
         except OSError as error:
             # After any other error, it was unmounted or belongs to another user's session.
             if error.errno in _BROKEN:
@@ -140,10 +142,10 @@ class DiskCollector(Collector):
             return
         self._scanned[service.name] = (service.pids, now_ms)
         for pid in proc.processes_of(service):
-            files = list(proc.written_files(pid))
-            if (directory := proc.link(f"/proc/{pid}/cwd")) not in ("", "/"):
-                files.append((directory, f"/proc/{pid}/cwd"))
-            for _, mount, status in proc.local_files(pid, files):
+            written = list(proc.written_files(pid))
+            if (directory := proc_link(pid, "cwd")) not in ("", "/"):
+                written.append((directory, proc_path(pid, "cwd")))
+            for _, mount, status in proc.local_files(pid, written):
                 device = f"{os.major(status.st_dev)}:{os.minor(status.st_dev)}"
                 if mount is not None and mount.type == "btrfs":
                     device = mount.device  # A file reports the number of its subvolume instead.

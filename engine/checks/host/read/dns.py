@@ -1,7 +1,6 @@
 """The collector that looks up each service's host names as the service itself would."""
 
 import os
-import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -9,9 +8,11 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.host import dns
 from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
 from engine.checks.host.lasting import LastingFindings
-from engine.checks.host.read import proc
 from engine.checks.model import CollectorStatus
+from engine.host import clock, files
 from engine.host.local import HOST
+from engine.host.processes import proc_path
+from engine.host.readings import as_strand, reading
 from engine.host.users import process_user
 
 MAX_SERVICES = 64
@@ -44,11 +45,12 @@ class DnsCollector(Collector):
         self._unused = {key: it for key, it in self._unused.items() if key[0] in names}
         lookups: list[NameLookup] = []
         denied: list[str] = []
+
+        def look_up(service: ServiceTarget) -> list[NameLookup]:
+            return list(self._look_up(service, context.now_ms))
+
         with ThreadPoolExecutor(8) as pool:
-            runs = [
-                pool.submit(lambda it: list(self._look_up(it, context.now_ms)), it)
-                for it in running
-            ]
+            runs = [pool.submit(as_strand(it.name, look_up), it) for it in running]
             for service, run in zip(running, runs, strict=True):
                 try:
                     lookups += run.result()
@@ -90,17 +92,17 @@ class DnsCollector(Collector):
 
     def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
         pid = service.pids[0]
-        for variable, host in _hosts_of(service).items():
+        for variable, host in _hosts_of(pid).items():
             key = (service.name, variable)
             asked_ms, known = self._unused.get(key, (0, None))
             if known is None or known.host != host or now_ms - asked_ms >= RETRY_UNUSED_MS:
-                began_s = time.monotonic()
+                began_s = clock.monotonic_s()
                 known = NameLookup(
                     service=service.name,
                     variable=variable,
                     host=host,
                     error=resolve_inside(pid, host),
-                    took_ms=round(1_000 * (time.monotonic() - began_s)),
+                    took_ms=round(1_000 * (clock.monotonic_s() - began_s)),
                     container="".join(service.containers[:1]),
                 )
                 self._unused.pop(key, None)
@@ -111,10 +113,10 @@ class DnsCollector(Collector):
             yield known
 
 
-def _hosts_of(service: ServiceTarget) -> dict[str, str]:
-    """Return the host names in a service's environment variables, except those also in this process's own."""
-    with open(f"/proc/{service.pids[0]}/environ", "rb") as file:  # noqa: PTH123
-        entries = file.read(proc.MAX_FILE_BYTES).decode(errors="replace").split("\0")
+@reading("process.called_hosts")
+def _hosts_of(pid: int) -> dict[str, str]:
+    """Return the host names in a process's environment variables, except those also in this process's own."""
+    entries = files.read_bytes(proc_path(pid, "environ")).decode(errors="replace").split("\0")
     pairs = (it.partition("=") for it in entries)
     return called_hosts({name: it for name, _, it in pairs if os.environ.get(name) != it})
 

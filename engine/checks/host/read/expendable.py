@@ -4,7 +4,6 @@ import json
 import os
 import posixpath
 import re
-import shutil
 import stat
 import time
 import zlib
@@ -31,8 +30,10 @@ from engine.checks.host.read.safe_files import (
     open_unused,
 )
 from engine.checks.host.rotation import RotationPolicy, expiring_copy_of
+from engine.host import files as host_files
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
+from engine.host.readings import reading
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -126,7 +127,9 @@ class CleanupFinder:
         }
         return readings
 
-    def _search(self, mount: str, context: CheckContext) -> dict[Category, list[ListedFile]]:
+    @reading("disk.expendable", key=lambda _self, mount, _: mount)
+    def _search(self, mount: str, context: CheckContext, /) -> dict[Category, list[ListedFile]]:
+        """List the expendable files. This is one reading, because it examines the files' contents."""
         allowed, policies = self._allowed, read_policies(self._allowed.logrotate)
         before_ns = (context.now_ms - MIN_AGE_MS) * 1_000_000
         logs = (
@@ -207,14 +210,18 @@ def _has_data_marker(directory: int) -> bool:
 def _is_in_store(directory: str) -> bool:
     """Check whether a directory is part of a data store, as PostgreSQL's ``pg_wal`` is."""
     markers = cleanup.DATA_MARKERS - {".git", "CURRENT", "dump.rdb"}  # Also found beside caches.
-    return any(os.path.lexists(it / name) for it in Path(directory).parents for name in markers)
+    return any(
+        host_files.exists(it / name, follow=False)
+        for it in Path(directory).parents
+        for name in markers
+    )
 
 
 def _will_expire(file: ListedFile, policies: Sequence[RotationPolicy]) -> bool:
     """Check whether logrotate will delete a file. It leaves the copies of a log that is gone or is a link."""
     with suppress(OSError):
         log = expiring_copy_of(file.path, policies)
-        return bool(log) and stat.S_ISREG(os.lstat(log).st_mode)
+        return bool(log) and stat.S_ISREG(host_files.status(log, follow=False).st_mode)
     return False
 
 
@@ -224,13 +231,13 @@ def _may_be_current(file: ListedFile, now_ms: int) -> bool:
     if not undated or file.modified_ns < (now_ms - DATED_LOG_MS) * 1_000_000:
         return False
     with suppress(OSError):
-        return not stat.S_ISREG(os.lstat(undated).st_mode)
+        return not stat.S_ISREG(host_files.status(undated, follow=False).st_mode)
     return True
 
 
 def _is_free(file: ListedFile, *, is_log: bool = False) -> bool:
     """Check whether a file can be deleted, is not open, and does not hold a database's data."""
-    if not os.access(posixpath.dirname(file.path), os.W_OK):
+    if not host_files.is_accessible(posixpath.dirname(file.path), os.W_OK):
         return False
     try:
         with open_unused(file) as (_, descriptor):
@@ -253,8 +260,12 @@ def _still_exists(listing: Listing) -> bool:
         return True
     try:
         if listing.category is Category.JOURNAL:
-            return all(os.lstat(it.path).st_ino == it.inode for it in listing.files)
-        return all(is_unchanged(it, os.lstat(it.path)) for it in listing.files)
+            return all(
+                host_files.status(it.path, follow=False).st_ino == it.inode for it in listing.files
+            )
+        return all(
+            is_unchanged(it, host_files.status(it.path, follow=False)) for it in listing.files
+        )
     except OSError:
         return False
 
@@ -275,14 +286,14 @@ def _log_directories(context: CheckContext) -> list[str]:
 
 def _journal(roots: Sequence[str], mount: str) -> list[ListedFile]:
     """Return the archived files of the largest local journal, dated by their first entry as journalctl does."""
-    if not shutil.which("journalctl"):
+    if not host_files.which("journalctl"):
         return []
     journals: dict[str, list[ListedFile]] = {}
     for _, file in _walk(roots, mount):
         directory, name = posixpath.split(file.path)
         archived = _ARCHIVED_JOURNAL.fullmatch(name)
         is_local = re.fullmatch(r"[0-9a-f]{32}", posixpath.basename(directory))
-        if archived and is_local and os.access(directory, os.W_OK):
+        if archived and is_local and host_files.is_accessible(directory, os.W_OK):
             first_ns = min(1_000 * int(archived[1] or archived[2], 16), file.modified_ns)
             journals.setdefault(directory, []).append(file._replace(modified_ns=first_ns))
     return max(journals.values(), key=lambda files: sum(it.size_bytes for it in files), default=[])

@@ -1,7 +1,7 @@
 """A bounded search for the files that fill a filesystem."""
 
 import heapq
-import os
+import posixpath
 import stat
 import time
 from collections import deque
@@ -11,6 +11,9 @@ from contextlib import suppress
 from engine.checks.host.disks import FileUsage
 from engine.checks.host.read import proc
 from engine.checks.host.read.filesystem_identity import FilesystemIdentity
+from engine.host import files as host_files
+from engine.host.processes import all_pids, name_of
+from engine.host.readings import reading
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -42,10 +45,7 @@ class LargeFileFinder:
         elapsed_ms = now_ms - self._searched_ms
         if not 0 <= elapsed_ms < self._pause_ms:
             with suppress(OSError):
-                disk = FilesystemIdentity(root + mount_path)
-                walked = _walk(root, mount_path, disk, skipped)
-                found = {it.path: it for it in (*walked, *_open(disk))}
-                largest = heapq.nlargest(MAX_KEPT, found.values(), lambda it: it.size_bytes)
+                largest = _largest_files(root, mount_path, skipped)
                 self._files = {it.path: self._with_growth(it, elapsed_ms) for it in largest}
             self._searched_ms = now_ms
             self._pause_ms = min(MAX_INTERVAL_MS, max(MIN_INTERVAL_MS, 2 * self._pause_ms))
@@ -57,6 +57,14 @@ class LargeFileFinder:
         return FileUsage(file.path, file.size_bytes, rate, file.held_by)
 
 
+@reading("disk.large_files", key=lambda root, mount_path, _: (root, mount_path))
+def _largest_files(root: str, mount_path: str, skipped: Collection[str], /) -> list[FileUsage]:
+    """Search the filesystem. This is one reading, because the searches stop at a time limit."""
+    disk = FilesystemIdentity(root + mount_path)
+    found = {it.path: it for it in (*_walk(root, mount_path, disk, skipped), *_open(disk))}
+    return heapq.nlargest(MAX_KEPT, found.values(), lambda it: it.size_bytes)
+
+
 def _walk(
     root: str, mount_path: str, disk: FilesystemIdentity, skipped: Collection[str]
 ) -> Iterator[FileUsage]:
@@ -64,31 +72,31 @@ def _walk(
     end_s, seen = time.monotonic() + MAX_SEARCH_S, 0
     directories = deque([root + mount_path])
     while directories:
-        with suppress(OSError), os.scandir(directories.popleft()) as entries:
-            for entry in entries:
-                seen += 1
-                if seen > MAX_ENTRIES or time.monotonic() > end_s:
-                    return
-                if entry.path[len(root) :] in skipped:
-                    continue
-                with suppress(OSError):
-                    status = entry.stat(follow_symlinks=False)
-                    if stat.S_ISREG(status.st_mode):
-                        yield FileUsage(entry.path[len(root) :], status.st_blocks * _BLOCK_BYTES)
-                    elif stat.S_ISDIR(status.st_mode) and disk.holds(entry.path):
-                        directories.append(entry.path)
+        directory = directories.popleft()
+        for name in host_files.names(directory, MAX_ENTRIES - seen + 1):
+            seen += 1
+            if seen > MAX_ENTRIES or time.monotonic() > end_s:
+                return
+            if (path := posixpath.join(directory, name))[len(root) :] in skipped:
+                continue
+            with suppress(OSError):
+                status = host_files.status(path, follow=False)
+                if stat.S_ISREG(status.st_mode):
+                    yield FileUsage(path[len(root) :], status.st_blocks * _BLOCK_BYTES)
+                elif stat.S_ISDIR(status.st_mode) and disk.holds(path):
+                    directories.append(path)
 
 
 def _open(disk: FilesystemIdentity) -> Iterator[FileUsage]:
     """Yield the files on ``disk`` that any process is writing, including deleted ones."""
     end_s = time.monotonic() + MAX_SEARCH_S
-    for pid in proc.entries("/proc", proc.MAX_PROCESSES):
+    for pid in all_pids():
         if time.monotonic() > end_s:
             return
         for path, mount, status in proc.local_files(pid, proc.written_files(pid)):
             is_subvolume = mount is not None and mount.device == disk.btrfs_device
             if (is_subvolume or status.st_dev == disk.device) and stat.S_ISREG(status.st_mode):
-                name = "" if status.st_nlink else proc.read(f"/proc/{pid}/comm").strip()
+                name = "" if status.st_nlink else name_of(pid)
                 holder = name and f"{name}, pid {pid}"
                 size = status.st_blocks * _BLOCK_BYTES
                 yield FileUsage(path.removesuffix(" (deleted)"), size, held_by=holder)

@@ -1,47 +1,34 @@
-"""Small, bounded reads of ``/proc``. A file that cannot be read counts as empty."""
+"""Views of ``engine.host`` for the checks. A file that cannot be read counts as empty."""
 
 import os
-import stat
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
-from itertools import islice
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import Mount, mount_of, parse_mounts
+from engine.host import files as host_files
+from engine.host import kernel, processes
 from engine.host.halted import tree_of
 
-MAX_FILE_BYTES = 1 << 20
-MAX_PROCESSES = 4_096
+MAX_FILE_BYTES = host_files.MAX_BYTES
+MAX_PROCESSES = processes.MAX_HOST_PROCESSES
 """Maximum number of processes that a scan of the whole host reads."""
 MAX_SERVICE_PROCESSES = 64
 MAX_OPEN_FILES = 256
 """Maximum number of file descriptors that are examined in one process."""
+_MAX_OTHER_NAMES = 256
+"""Enough for the entries of the kernel's directories that are no numbers."""
 
 
 def read(path: str) -> str:
     """Return up to ``MAX_FILE_BYTES`` of a file, or "" if the file is missing or not readable."""
-    try:
-        with open(path, "rb", opener=lambda it, flags: os.open(it, flags | os.O_NONBLOCK)) as file:
-            return (file.read(MAX_FILE_BYTES) or b"").decode(errors="replace")
-    except OSError:
-        return ""
+    return host_files.read_text(path, MAX_FILE_BYTES)
 
 
 def read_regular(path: str) -> str:
-    """Read a file that a service controls. Anything but a regular file is not opened.
-
-    Merely opening a device can have an effect: ``/dev/watchdog`` restarts the machine.
-    """
-    try:
-        descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-    except OSError:
-        return ""
-    try:
-        is_regular = stat.S_ISREG(os.fstat(descriptor).st_mode)
-        return read(f"/proc/self/fd/{descriptor}") if is_regular else ""
-    finally:
-        os.close(descriptor)
+    """Read a file that a service controls. Anything but a regular file is not opened."""
+    return host_files.regular_text(path, MAX_FILE_BYTES, follow=False) or ""
 
 
 def number(path: str, position: int = 0) -> int:
@@ -52,25 +39,17 @@ def number(path: str, position: int = 0) -> int:
 
 def counters(path: str) -> dict[str, int]:
     """Return the ``name number`` lines of a file such as ``/proc/meminfo``."""
-    rows = (it.split() for it in read(path).splitlines())
-    return {it[0].rstrip(":"): int(it[1]) for it in rows if len(it) > 1 and it[1].isdigit()}
+    return kernel.parse_counters(read(path))
 
 
 def entries(path: str, limit: int) -> list[str]:
     """Return up to ``limit`` numeric names in a directory, such as process ids or file descriptors."""
-    try:
-        with os.scandir(path) as found:
-            return list(islice((it.name for it in found if it.name.isdigit()), limit))
-    except OSError:
-        return []
+    return [it for it in host_files.names(path, limit + _MAX_OTHER_NAMES) if it.isdigit()][:limit]
 
 
 def link(path: str) -> str:
     """Return the target of a symbolic link, or "" if the link is missing or not readable."""
-    try:
-        return os.readlink(path)  # noqa: PTH115
-    except OSError:
-        return ""
+    return host_files.link_target(path)
 
 
 def processes_of(service: ServiceTarget) -> list[int]:
@@ -80,7 +59,7 @@ def processes_of(service: ServiceTarget) -> list[int]:
 
 def mounts_of(pid: int | str) -> tuple[Mount, ...]:
     """Return the mounts that store data, as a process sees them."""
-    return _parsed_mounts(read(f"/proc/{pid}/mountinfo"))
+    return _parsed_mounts(read(processes.proc_path(pid, "mountinfo")))
 
 
 @lru_cache(maxsize=32)
@@ -93,14 +72,9 @@ def written_files(pid: int | str) -> Iterator[tuple[str, str]]:
 
     The files themselves are not touched, because that blocks on a network filesystem that hangs.
     """
-    for name in entries(f"/proc/{pid}/fd", MAX_OPEN_FILES):
-        descriptor = f"/proc/{pid}/fd/{name}"
-        path = link(descriptor)
-        if path.startswith("/") and not path.startswith(("/dev/", "/proc/", "/sys/", "/memfd:")):
-            with suppress(OSError):
-                # The link's own mode shows how the file was opened.
-                if os.lstat(descriptor).st_mode & 0o200:
-                    yield path, descriptor
+    for it in processes.open_files(pid, MAX_OPEN_FILES):
+        if it.is_written and not kernel.is_virtual(it.target):
+            yield it.target, processes.proc_path(pid, f"fd/{it.number}")
 
 
 def local_files(
@@ -113,4 +87,4 @@ def local_files(
         mount = mount_of(path, mounts)
         if mount is None or not mount.is_network:
             with suppress(OSError):
-                yield path, mount, os.stat(descriptor)  # noqa: PTH116
+                yield path, mount, host_files.status(descriptor)

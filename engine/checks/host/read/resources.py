@@ -1,7 +1,5 @@
 """The collector of the host's CPU, memory and I/O, and of each service's share of them."""
 
-import os
-import time
 from collections.abc import Iterator
 
 from msgspec.structs import replace
@@ -15,6 +13,7 @@ from engine.checks.host.read import cgroups, proc
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus, HostUsage
 from engine.core.procfs.stat import CpuTimes
+from engine.host import clock, identity, kernel
 from engine.host.procfs import read_cpu_times
 
 ONCE_SAMPLE_S = 1.0
@@ -46,7 +45,7 @@ class ResourceCollector(Collector):
         """Read the host's load and memory usage, and return the problems that have persisted long enough to report."""
         if context.once:
             self._read(context)
-            time.sleep(ONCE_SAMPLE_S)
+            clock.sleep(ONCE_SAMPLE_S)
         busy, used = self._read(context)
         found = (*load_findings(busy), *memory_findings(used))
         return CollectorResult(
@@ -70,7 +69,7 @@ class ResourceCollector(Collector):
             _read_memory(cgroups.own_cgroups(context.services, "memory")),
         )
         if not busy.has_pressure:
-            faults = self._rates.of("faults", proc.counters("/proc/vmstat").get("pgmajfault", 0))
+            faults = self._rates.of("faults", kernel.counters("vmstat").get("pgmajfault", 0))
             used = replace(used, major_faults_per_s=faults)
         is_strained = (
             max(busy.cpu.last_10_s, 4 * busy.io.last_10_s) >= load.BUSY_PERCENT
@@ -96,31 +95,31 @@ class ResourceCollector(Collector):
         stolen = self._rates.of("steal", times.steal_ticks)
         idle = self._rates.of("idle", times.idle_ticks)
         self._cpu_percent = round(100 - 100 * idle / total) if total else None
-        averages = os.getloadavg()
-        cpu_pressure = proc.read("/proc/pressure/cpu")
+        averages = identity.load_average()
+        cpu_pressure = kernel.text("pressure/cpu")
         return LoadReading(
-            cores=os.cpu_count() or 1,
+            cores=identity.cpu_count(),
             load_1_min=averages[0],
             load_15_min=averages[2],
             cpu=parse_pressure(cpu_pressure, "some"),
             has_pressure=bool(cpu_pressure),
-            io=parse_pressure(proc.read("/proc/pressure/io"), "full"),
+            io=parse_pressure(kernel.text("pressure/io"), "full"),
             steal_share=stolen / total if total else 0.0,
         )
 
 
 def _read_memory(owners: dict[str, str]) -> MemoryReading:
-    info = proc.counters("/proc/meminfo")
+    info = kernel.counters("meminfo")
     if "MemAvailable" not in info:
-        raise CheckUnavailableError("/proc/meminfo cannot be read")
+        raise CheckUnavailableError(f"{kernel.path('meminfo')} cannot be read")
     # This file exists only inside a container, where /proc/vmstat also counts the neighbours' kills.
-    events = proc.counters(f"{cgroups.ROOT}/memory.events") or proc.counters("/proc/vmstat")
-    zfs_cache = memory.reclaimable_zfs_cache(proc.read("/proc/spl/kstat/zfs/arcstats"))
+    events = proc.counters(f"{cgroups.ROOT}/memory.events") or kernel.counters("vmstat")
+    zfs_cache = memory.reclaimable_zfs_cache(kernel.text("spl/kstat/zfs/arcstats"))
     total = info["MemTotal"] << 10
     return MemoryReading(
         total_bytes=total,
         available_bytes=min(total, (info["MemAvailable"] << 10) + zfs_cache),
-        pressure=parse_pressure(proc.read("/proc/pressure/memory"), "full"),
+        pressure=parse_pressure(kernel.text("pressure/memory"), "full"),
         oom_kills=events.get("oom_kill", 0),
         services=tuple(cgroups.read_memory(name, path) for path, name in owners.items()),
     )
@@ -128,7 +127,7 @@ def _read_memory(owners: dict[str, str]) -> MemoryReading:
 
 def _unsupported() -> Iterator[CollectorStatus]:
     """Yield the checks for which this kernel provides no data."""
-    if not proc.read("/proc/pressure/io"):
+    if not kernel.text("pressure/io"):
         yield CollectorStatus(
             name="I/O pressure",
             checks=(load.IO_PRESSURE.id,),

@@ -1,5 +1,6 @@
 """Reads logrotate's configuration files."""
 
+import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
@@ -7,8 +8,7 @@ from itertools import count
 from pathlib import Path
 
 from engine.checks.host.rotation import RotationPolicy, parse_policies
-from engine.core.codec import Malformed
-from engine.core.io.bounded_files import read_bounded_bytes
+from engine.host import files
 
 MAX_FILES = 1_000
 MAX_FILE_BYTES = 256 << 10
@@ -26,25 +26,23 @@ def read_policies(configuration: str) -> list[RotationPolicy]:
     def read(name: str) -> Iterator[str]:
         path = Path(name)
         with suppress(OSError, ValueError):
-            files = (
-                sorted(it for it in path.iterdir() if not _SKIPPED.search(it.name))
-                if path.is_dir()
+            found = (
+                sorted(path / it for it in files.names(path) if not _SKIPPED.search(it))
+                if files.is_directory(path)
                 else [path]
             )
-            for file in files:
+            for file in found:
                 if next(opened) >= MAX_FILES:
                     return
-                with suppress(OSError, Malformed):
-                    if _is_trusted(file, configuration):
-                        yield read_bounded_bytes(file, MAX_FILE_BYTES, "split it").decode(
-                            errors="replace"
-                        )
+                with suppress(OSError):
+                    data, status = files.read_regular(file, MAX_FILE_BYTES)
+                    if status.st_size <= MAX_FILE_BYTES and _is_trusted(status, configuration):
+                        yield data.decode(errors="replace")
 
     return parse_policies(configuration, read)
 
 
-def _is_trusted(file: Path, configuration: str) -> bool:
+def _is_trusted(status: os.stat_result, configuration: str) -> bool:
     """Check that no other user can write a file, because logrotate ignores it otherwise."""
-    status = file.stat()
-    is_owned = status.st_uid in (0, Path(configuration).stat().st_uid)
-    return file.is_file() and is_owned and not status.st_mode & 0o022
+    is_owned = status.st_uid in (0, files.status(configuration).st_uid)
+    return is_owned and not status.st_mode & 0o022

@@ -9,6 +9,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 
 from engine.checks.host.cleanup import ListedFile
+from engine.host.processes import proc_path
+from engine.host.procfs import PROC
 
 _BLOCK_BYTES = 512
 
@@ -57,7 +59,7 @@ def open_unused(file: ListedFile) -> Generator[tuple[int, int]]:
             status = os.fstat(handle)
             if not stat.S_ISREG(status.st_mode) or not is_unchanged(file, status):
                 raise OSError("it has changed")
-            descriptor = os.open(f"/proc/self/fd/{handle}", os.O_RDONLY | os.O_NONBLOCK)
+            descriptor = os.open(proc_path("self", f"fd/{handle}"), os.O_RDONLY | os.O_NONBLOCK)
         finally:
             os.close(handle)
         try:
@@ -87,8 +89,8 @@ def _is_open_elsewhere(descriptor: int, name: str) -> bool:
 
 
 def _is_in_proc(descriptor: int, name: str) -> bool:
-    status, own = os.fstat(descriptor), Path(f"/proc/{os.getpid()}/fd/{descriptor}")
-    for process in (it for it in Path("/proc").iterdir() if it.name.isdigit()):
+    status, own = os.fstat(descriptor), Path(proc_path(os.getpid(), f"fd/{descriptor}"))
+    for process in (it for it in PROC.iterdir() if it.name.isdigit()):
         with suppress(FileNotFoundError, ProcessLookupError):
             for link in (process / "fd").iterdir():
                 with suppress(FileNotFoundError, ProcessLookupError):

@@ -1,8 +1,6 @@
 """Rates of CPU use, CPU waiting and I/O, from the differences between two readings of ``/proc``."""
 
-import os
 import sys
-import time
 from collections.abc import Mapping, Sequence
 
 from engine.checks.collector import ServiceTarget
@@ -10,7 +8,10 @@ from engine.checks.host.load import ServiceLoad
 from engine.checks.host.processes import ProgramUsage, by_program
 from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import read_cpu_quota, with_parents
+from engine.host import clock, identity
+from engine.host.processes import all_pids, proc_link, proc_path, proc_text
 from engine.host.procfs import read_process_stat, read_process_state, ticks_per_second
+from engine.host.readings import reading
 
 MAX_THREADS = 64
 """Maximum number of threads whose waiting time is read in one process."""
@@ -18,8 +19,6 @@ MIN_AGE_S = 60
 """A younger process is still starting, and would use any amount of CPU."""
 MAX_GAP_S = 30.0
 """An older reading says nothing about the present."""
-_TICKS = ticks_per_second()
-_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 class Rates:
@@ -32,7 +31,7 @@ class Rates:
 
     def begin(self) -> None:
         """Start a new round of counter readings, and drop the counters that the previous round did not read."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic_s()
         self._elapsed_s, self._began_s = now_s - self._began_s, now_s
         self._before, self._now = self._now if self._elapsed_s <= MAX_GAP_S else {}, {}
 
@@ -42,33 +41,39 @@ class Rates:
         return max(0, value - self._before.get(name, value)) / max(self._elapsed_s, 1e-3)
 
 
-def _program_name(pid: str, name: str, *, is_service: bool) -> str:
+@reading("own.interpreter")
+def _own_interpreter() -> str:
+    return sys.executable
+
+
+def _program_name(pid: int, name: str, *, is_service: bool) -> str:
     """Return a process's name. If that is the start of a path, which a title set, name the program."""
     if not name.startswith("/"):
         return name
-    if not is_service and name == sys.executable[:15]:
+    if not is_service and name == _own_interpreter()[:15]:
         return "Incident Commander"  # The fork server's children have this title.
-    return proc.link(f"/proc/{pid}/exe").rpartition("/")[2] or name
+    return proc_link(pid, "exe").rpartition("/")[2] or name
 
 
 def read_programs(services: Sequence[ServiceTarget], rates: Rates) -> tuple[ProgramUsage, ...]:
     """Return the usage of every program on the host."""
-    owners = {str(pid): it.name for it in services for pid in proc.processes_of(it)}
+    owners = {pid: it.name for it in services for pid in proc.processes_of(it)}
     found: list[ProgramUsage] = []
-    for pid in proc.entries("/proc", proc.MAX_PROCESSES):
+    ticks, page_bytes = ticks_per_second(), identity.system_constant("SC_PAGE_SIZE")
+    for pid in all_pids():
         stat = read_process_stat(pid)
         if stat is None:
             continue
-        io, pages = proc.counters(f"/proc/{pid}/io"), proc.read(f"/proc/{pid}/statm").split()
+        io, pages = proc.counters(proc_path(pid, "io")), proc_text(pid, "statm").split()
         key = f"{pid} {stat.start_ticks}"
         moved = io.get("read_bytes", 0) + io.get("write_bytes", 0)
         found.append(
             ProgramUsage(
                 name=_program_name(pid, stat.name, is_service=pid in owners),
-                pid=int(pid),
+                pid=pid,
                 service=owners.get(pid, ""),
-                cpu_cores=rates.of(f"cpu {key}", stat.cpu_ticks) / _TICKS,
-                memory_bytes=(int(pages[1]) - int(pages[2])) * _PAGE_BYTES if pages else 0,
+                cpu_cores=rates.of(f"cpu {key}", stat.cpu_ticks) / ticks,
+                memory_bytes=(int(pages[1]) - int(pages[2])) * page_bytes if pages else 0,
                 io_bytes_per_s=round(rates.of(f"io {key}", moved)),
             )
         )
@@ -81,15 +86,17 @@ def read_service_load(
     """Return the CPU throttling of ``service`` and, with ``threads``, how long its threads waited."""
     running = waiting = periods = throttled = quota = 0.0
     waits_for_disk = False
-    uptime_s = time.clock_gettime(time.CLOCK_BOOTTIME)
+    uptime_s = clock.uptime_s()
     is_settled = threads and not service.is_job
     for main in service.pids if is_settled else ():
         stat = read_process_stat(main)
-        is_settled &= stat is not None and uptime_s - stat.start_ticks / _TICKS >= MIN_AGE_S
+        is_settled &= (
+            stat is not None and uptime_s - stat.start_ticks / ticks_per_second() >= MIN_AGE_S
+        )
     for pid in proc.processes_of(service) if is_settled else ():
         waits_for_disk |= read_process_state(pid) == "D"
-        for thread in proc.entries(f"/proc/{pid}/task", MAX_THREADS):
-            if len(times := proc.read(f"/proc/{pid}/task/{thread}/schedstat").split()) > 1:
+        for thread in proc.entries(proc_path(pid, "task"), MAX_THREADS):
+            if len(times := proc_text(pid, f"task/{thread}/schedstat").split()) > 1:
                 running += rates.of(f"run {thread}", int(times[0])) / 1e9
                 waiting += rates.of(f"wait {thread}", int(times[1])) / 1e9
     own = (path for path, name in cgroups.items() if name == service.name)

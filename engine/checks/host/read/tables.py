@@ -13,7 +13,10 @@ from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import own_cgroups, with_parents
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
 from engine.checks.model import CollectorStatus
+from engine.host import files, kernel
+from engine.host.processes import proc_link, proc_path, proc_text
 from engine.host.procfs import read_tcp_lines
+from engine.host.readings import reading
 
 MAX_COUNTED_FILES = 70_000
 MAX_SOCKET_ROWS = 100_000
@@ -62,22 +65,22 @@ class TableCollector(Collector):
 
 
 def _host_tables() -> Iterator[TableUsage]:
-    conntrack, kernel = "/proc/sys/net/netfilter/nf_conntrack", "/proc/sys/kernel"
-    threads = "".join(proc.read("/proc/loadavg").split()[3:4]).partition("/")[2]
+    conntrack = "sys/net/netfilter/nf_conntrack"
+    threads = "".join(kernel.text("loadavg").split()[3:4]).partition("/")[2]
     yield TableUsage(
         check=tables.KERNEL_TABLE.id,
         name="conntrack",
         entries="tracked connections (conntrack)",
-        used=proc.number(f"{conntrack}_count"),
-        limit=proc.number(f"{conntrack}_max"),
+        used=kernel.number(f"{conntrack}_count"),
+        limit=kernel.number(f"{conntrack}_max"),
         command="ss -s",
     )
     yield TableUsage(
         check=tables.KERNEL_TABLE.id,
         name="files",
         entries="open files",
-        used=proc.number("/proc/sys/fs/file-nr"),
-        limit=proc.number("/proc/sys/fs/file-nr", 2),
+        used=kernel.number("sys/fs/file-nr"),
+        limit=kernel.number("sys/fs/file-nr", 2),
         command="sysctl fs.file-nr",
     )
     yield TableUsage(
@@ -85,17 +88,17 @@ def _host_tables() -> Iterator[TableUsage]:
         name="threads",
         entries="processes and threads",
         used=int(threads or 0),
-        limit=min(proc.number(f"{kernel}/threads-max"), proc.number(f"{kernel}/pid_max")),
+        limit=min(kernel.number("sys/kernel/threads-max"), kernel.number("sys/kernel/pid_max")),
         command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
     )
 
 
 def _ports(pid: str, service: str) -> Iterator[TableUsage]:
     """Yield how many local ports a process's network namespace uses, unless it has too few sockets to run out."""
-    port_range = "/proc/sys/net/ipv4/ip_local_port_range"
-    ports = range(proc.number(port_range), proc.number(port_range, 1) + 1)
-    counts = _TCP_SOCKETS.search(proc.read(f"/proc/{pid}/net/sockstat"))
-    is_shared = service and proc.link(f"/proc/{pid}/ns/net") == proc.link("/proc/self/ns/net")
+    port_range = "sys/net/ipv4/ip_local_port_range"
+    ports = range(kernel.number(port_range), kernel.number(port_range, 1) + 1)
+    counts = _TCP_SOCKETS.search(proc_text(pid, "net/sockstat"))
+    is_shared = service and proc_link(pid, "ns/net") == proc_link("self", "ns/net")
     if (
         is_shared
         or not counts
@@ -154,20 +157,22 @@ def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
         PermissionError: The processes belong to another user.
     """
     for pid in proc.processes_of(service):
-        with (
-            suppress(FileNotFoundError, ProcessLookupError),
-            os.scandir(f"/proc/{pid}/fd") as files,
-        ):
-            # Since Linux 6.2, the directory's size is the number of open files.
-            counted = os.stat(f"/proc/{pid}/fd").st_size  # noqa: PTH116
-            used = counted or sum(1 for _ in islice(files, MAX_COUNTED_FILES))
-            if limit := _FILE_LIMIT.search(proc.read(f"/proc/{pid}/limits")):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            used = _count_open_files(pid)
+            if limit := _FILE_LIMIT.search(proc_text(pid, "limits")):
                 yield TableUsage(
                     check=tables.PROCESS_FILES.id,
                     name="files",
                     entries=f"open files in process {pid}",
                     used=used,
                     limit=int(limit[1]),
-                    command=f"ls -l /proc/{pid}/fd | tail",
+                    command=f"ls -l {proc_path(pid, 'fd')} | tail",
                     service=service.name,
                 )
+
+
+@reading("process.descriptor_count")
+def _count_open_files(pid: int) -> int:
+    with os.scandir(directory := proc_path(pid, "fd")) as found:
+        # Since Linux 6.2, the directory's size is the number of open files.
+        return files.status(directory).st_size or sum(1 for _ in islice(found, MAX_COUNTED_FILES))

@@ -1,14 +1,12 @@
 """The collector that runs one Nagios plugin."""
 
-import os
-import time
-
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.model import CheckFinding, FindingSeverity
 from engine.checks.plugins.findings import RESULT, plugin_finding
 from engine.checks.plugins.output import parse_output
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.synthetic.settings import duration_ms
+from engine.host import clock, identity
 from engine.host.local import HOST
 from engine.host.users import NOBODY, User, user_with_name
 
@@ -35,7 +33,7 @@ class PluginCollector(Collector):
         """Run the plugin, and return its result as one finding."""
         finding = self._run()
         if finding.severity > self._severity and not context.once:
-            time.sleep(self._retry_delay_s)
+            clock.sleep(self._retry_delay_s)
             finding = min(self._run(), finding, key=lambda it: it.severity)
         self._severity = finding.severity
         return CollectorResult((finding,))
@@ -60,7 +58,7 @@ class PluginCollector(Collector):
 
     def _user(self) -> User | None:
         """Return the user to change to, or None if this process has no root to give up."""
-        name, own = self._check.user, os.geteuid()
+        name, own = self._check.user, identity.own_uid()
         if not name:
             return None if own else NOBODY
         if (user := user_with_name(name)) is None or not user.uid:
