@@ -1,6 +1,5 @@
 """The observer of the schemas of PostgreSQL and MySQL databases, on this machine or in containers."""
 
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from engine.checks.datastores.read.base import REST_FACTOR
 from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.types import ChangeKind
+from engine.host import clock
 from engine.integrations.mysql.read.connection import MysqlConnection
 from engine.integrations.postgres.read.connection import PostgresConnection
 
@@ -199,7 +199,7 @@ class SchemaObserver(Observer):
         ):
             return
         server.read_ms, server.denied_logins, server.problem = context.now_ms, None, ""
-        started, earlier = time.monotonic(), dict(server.fingerprints)
+        started, earlier = clock.monotonic_s(), dict(server.fingerprints)
         try:
             (_read_postgres if kind is StoreType.POSTGRES else _read_mysql)(access, server)
         except AccessDeniedError as error:
@@ -209,7 +209,7 @@ class SchemaObserver(Observer):
             )
         except StoreError as error:
             server.problem = f"The schema of {name} cannot be read at the moment: {error}."
-        elapsed_ms = int((time.monotonic() - started) * 1000)
+        elapsed_ms = int((clock.monotonic_s() - started) * 1000)
         # Migrations come in series, so only a reading that found nothing new lengthens the wait.
         is_idle = server.fingerprints == earlier
         server.rest_ms = REST_FACTOR * elapsed_ms // 2 if is_idle else 0

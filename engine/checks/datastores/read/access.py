@@ -1,11 +1,9 @@
 """Chooses the address and the account for connecting to a data store, and opens the connection."""
 
-import os
 import re
 import shlex
 import socket
 import ssl
-import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
@@ -22,9 +20,10 @@ from engine.checks.datastores.read.credentials import (
     configured_password,
     is_pending,
     load_account,
+    setup_script,
 )
 from engine.checks.datastores.read.processes import ServerProcess
-from engine.checks.datastores.read.rejections import Attempt, RejectedLogins, Rejection
+from engine.checks.datastores.read.rejections import Attempt, RejectedLogins
 from engine.checks.datastores.settings import (
     DEFAULT_PORTS,
     DatastoreConfig,
@@ -33,9 +32,11 @@ from engine.checks.datastores.settings import (
 )
 from engine.checks.datastores.store import Store
 from engine.core.installation import COMMAND
+from engine.host import clock
 from engine.host.effects import LoginTest
 from engine.host.local import HOST, Endpoint
-from engine.host.processes import network_of, socket_inodes
+from engine.host.processes import network_of, socket_inodes, without_root
+from engine.host.readings import reading
 from engine.integrations.postgres.read.image import image_superuser
 
 TIMEOUT_S = 5.0
@@ -77,6 +78,10 @@ class UnsupportedError(StoreError):
     """A store, or the pooler in front of it, lacks a capability. Another attempt would not help."""
 
 
+STORE_ERRORS = (StoreError, AccessDeniedError, LoginRejectedError, StoreFullError, UnsupportedError)
+"""The exceptions that the reading of an exchange with a store declares."""
+
+
 class Login(msgspec.Struct, frozen=True, kw_only=True):
     """One way to log in to a store."""
 
@@ -87,6 +92,11 @@ class Login(msgspec.Struct, frozen=True, kw_only=True):
     """Whether this is the access that the local administrator has without a password."""
     is_consented: bool = False
     """Whether the user has just agreed to this attempt, which may fail."""
+
+    @property
+    def key(self) -> tuple[Endpoint, str]:
+        """What identifies this login in a recording."""
+        return self.endpoint, self.user
 
     def __repr__(self) -> str:
         return f"Login({self.user}, {self.endpoint})"
@@ -148,12 +158,23 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         return Attempt.of(self.config.address, login.user, login.password, is_socket=is_socket)
 
     def _time_ms(self) -> int:
-        return int(time.time() * 1000) if self.now_ms is None else self.now_ms
+        return clock.time_ns() // 1_000_000 if self.now_ms is None else self.now_ms
 
-    def _rejection_of(self, login: Login) -> Rejection | None:
-        return self.rejected_logins.forbidding(self._attempt(login), self._time_ms())
+    @reading("store.rejection", key=lambda self, login: (self.service, login.key))
+    def _rejection_of(self, login: Login, /) -> str | None:
+        """Return the store's reason, if an earlier rejection forbids this login now."""
+        found = self.rejected_logins.forbidding(self._attempt(login), self._time_ms())
+        return found and (found.reason or "the login was rejected")
 
-    def _account_rejection(self) -> Rejection | None:
+    @reading("store.login_noted", key=lambda self, login, _: (self.service, login.key))
+    def _note_login(self, login: Login, rejection: str | None, /) -> None:
+        """Store the outcome of a login. As a reading, this does not happen in a replay."""
+        if rejection is None:
+            self.rejected_logins.remove(self._attempt(login))
+        else:
+            self.rejected_logins.add(self._attempt(login), self._time_ms(), rejection)
+
+    def _account_rejection(self) -> str | None:
         return next(filter(None, map(self._rejection_of, self._all_account_logins())), None)
 
     def _is_administrator_rejected(self) -> bool:
@@ -226,22 +247,20 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
                 raise worst
         if errors:
             raise errors[0]
-        rejection = self._account_rejection()
-        raise AccessDeniedError(rejection.reason if rejection else "there is no monitoring account")
+        raise AccessDeniedError(self._account_rejection() or "there is no monitoring account")
 
     def _log_in_to_account(
         self, driver: Callable[["StoreAccess", Login], ConnectionT], login: Login
     ) -> ConnectionT:
-        record, attempt = self.rejected_logins, self._attempt(login)
-        with record.lock:
+        with self.rejected_logins.lock:
             if earlier := self._rejection_of(login):
-                raise LoginRejectedError(earlier.reason)
+                raise LoginRejectedError(earlier)
             try:
                 connection = driver(self, login)
             except LoginRejectedError as error:
-                record.add(attempt, self._time_ms(), str(error))
+                self._note_login(login, str(error))
                 raise
-            record.remove(attempt)
+            self._note_login(login, None)
             return connection
 
     def open_socket(self, login: Login) -> socket.socket:
@@ -286,12 +305,13 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         step = f"run `{command}`" if (command := self.resume_command()) else "restart the instance"
         return f"{advice} Then {step}, so that the checks try the account."
 
+    @reading("store.resume_command", key=lambda self: self.service)
     def resume_command(self) -> str:
         """Return the command with which the user reports that the account is ready, or "" if none is needed."""
-        files = self.rejected_logins.files()
+        paths = self.rejected_logins.files()
         if self.credentials_dir and is_pending(self.credentials_dir, self._stored_name):
-            files.append(account_file(self.credentials_dir, self._stored_name, "setup"))
-        return shlex.join(["rm", *map(str, files)]) if files else ""
+            paths.append(account_file(self.credentials_dir, self._stored_name, "setup"))
+        return shlex.join(["rm", *map(str, paths)]) if paths else ""
 
     def _how_to_create(self) -> str:
         table = f"[checks.datastore.{self._stored_name}]"
@@ -299,12 +319,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             return f"Set user and password_file in {table} to a user in PgBouncer's stats_users."
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
-        if self.credentials_dir is not None:
-            script = account_file(self.credentials_dir, self._stored_name, "setup")
-            if os.access(script, os.F_OK):
-                return (
-                    f"To create the account, run the statements in {script} as the administrator."
-                )
+        if script := setup_script(self.credentials_dir, self._stored_name):
+            return f"To create the account, run the statements in {script} as the administrator."
         return (
             f"Run `{COMMAND} connect` as root to create a monitoring account, or set user and "
             f"password_file in {table}."
@@ -335,7 +351,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             return []
         if self.type is StoreType.PGBOUNCER:
             first = self.endpoints[0]
-            host = first.host or re.sub(r"^/proc/\d+/root", "", str(Path(first.path).parent))
+            host = first.host or without_root(str(Path(first.path).parent))
             port = str(self.port or Path(first.path).suffix[1:])
             return ["-h", host, "-p", port, "-U", self.config.user or CONSOLE, CONSOLE]
         options: list[str] = []

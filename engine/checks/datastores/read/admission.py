@@ -1,6 +1,5 @@
 """Reads the files that show whether a database admits this process as its administrator."""
 
-import os
 import posixpath
 import re
 import time
@@ -15,7 +14,9 @@ from engine.checks.datastores.admission import (
 )
 from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.settings import StoreType
+from engine.host import identity
 from engine.host.processes import proc_text, read_blocks
+from engine.host.readings import reading
 
 BLOCK_BYTES = 1 << 20
 """A multiple of every page size, so that no row is split."""
@@ -30,17 +31,23 @@ def admits_administrator(
 ) -> bool:
     """Check, without a login, whether ``server`` would admit this process as ``user``."""
     if server.type is StoreType.MYSQL:
-        admission, is_peer = _mysql(server.pid), os.geteuid() == 0
+        admission, is_peer = _mysql(server.pid), identity.is_root()
     else:
         # PgBouncer always admits its own operating-system user to its console.
-        admission, is_peer = Admission.PEER, os.geteuid() in (0, server.uid)
+        admission, is_peer = Admission.PEER, identity.own_uid() in (0, server.uid)
         if server.type is StoreType.POSTGRES:
-            admission = postgres_admission(_hba_rules(server.pid), user, database)
+            admission = _postgres(server.pid, user, database)
     if admission is Admission.UNKNOWN:
         return if_unknown
     return admission is Admission.ANYBODY or (admission is Admission.PEER and is_peer)
 
 
+@reading("postgres.admission")
+def _postgres(pid: int, user: str, database: str) -> Admission:
+    return postgres_admission(_hba_rules(pid), user, database)
+
+
+@reading("mysql.admission")
 def _mysql(pid: int) -> Admission:
     if table := b"".join(_blocks(pid, "mysql/global_priv.MAD")):
         return mariadb_admission(table)

@@ -1,6 +1,5 @@
 """The base class of the data store collectors, which keeps one connection open."""
 
-import time
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -30,6 +29,7 @@ from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckFinding, CollectorStatus
+from engine.host import clock
 from engine.host.socket_tables import tcp_connections
 
 MAX_RETRY_MS = 60_000
@@ -80,13 +80,13 @@ class PacedReading(Generic[ValueT]):
         """Return the last result, after calling ``read`` if it is due."""
         wait_ms = max(self._intervals_ms[context.deep], self._rest_ms)
         if self._read_ms is None or not 0 <= context.now_ms - self._read_ms < wait_ms:
-            started = time.monotonic()
+            started = clock.monotonic_s()
             try:
                 self._value, self.error = read(), None
             except StoreError as error:
                 self.error = error
             self._read_ms = context.now_ms
-            elapsed_ms = int((time.monotonic() - started) * 1000)
+            elapsed_ms = int((clock.monotonic_s() - started) * 1000)
             # On a busy machine most of the time is spent waiting, so the rest has an upper limit.
             self._rest_ms = min(REST_FACTOR * elapsed_ms, 10 * self._intervals_ms[context.deep])
         return self._value
@@ -265,6 +265,6 @@ class StoreCollector(Collector, Generic[ConnectionT]):
 
 
 def _ping_ms(connection: StoreConnection) -> float:
-    started = time.monotonic()
+    started = clock.monotonic_s()
     connection.ping()
-    return (time.monotonic() - started) * 1000
+    return (clock.monotonic_s() - started) * 1000

@@ -1,6 +1,11 @@
-"""Stores and loads the passwords of monitoring accounts."""
+"""Stores and loads the passwords of monitoring accounts.
+
+A reading passes a password to a callback instead of returning it, so no recording contains one. A
+replay logs in nowhere, and gets ``WITHHELD`` instead.
+"""
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import quote
 
@@ -11,9 +16,12 @@ from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
 from engine.core.io.files import replace_file
+from engine.host import files
+from engine.host.readings import reading
 
 MAX_FILE_BYTES = 16 << 10
 """Enough for the longest passwords, which are the tokens of cloud databases."""
+WITHHELD = "withheld"
 
 
 class StoredAccount(msgspec.Struct, frozen=True):
@@ -38,18 +46,36 @@ def account_file(directory: Path, service: str, suffix: str = "json") -> Path:
 
 def load_account(directory: Path | None, service: str) -> StoredAccount | None:
     """Return the stored account of a service, or None if there is no readable one."""
+    passwords = [WITHHELD]
+    account = _read_account(directory, service, passwords.append)
+    return account and msgspec.structs.replace(account, password=passwords[-1])
+
+
+@reading("store.account", key=lambda _directory, service, _: service)
+def _read_account(
+    directory: Path | None, service: str, take_password: Callable[[str], None], /
+) -> StoredAccount | None:
     if directory is None:
         return None
     try:
         data = read_bounded_bytes(account_file(directory, service), MAX_FILE_BYTES, "delete it")
-        return msgspec.json.decode(data, type=StoredAccount)
+        account = msgspec.json.decode(data, type=StoredAccount)
     except (OSError, Malformed, msgspec.DecodeError):
         return None
+    take_password(account.password)
+    return msgspec.structs.replace(account, password="")
+
+
+@reading("store.setup_script", key=lambda _, service: service)
+def setup_script(directory: Path | None, service: str, /) -> Path | None:
+    """Return the file with the statements that create a service's account, if it exists."""
+    script = directory and account_file(directory, service, "setup")
+    return script if script and files.exists(script) else None
 
 
 def is_pending(directory: Path | None, service: str) -> bool:
     """Check whether a stored account has not been created in its store yet."""
-    if directory is None or not os.access(account_file(directory, service, "setup"), os.F_OK):
+    if setup_script(directory, service) is None:
         return False
     stored = load_account(directory, service)
     return stored is not None and stored.needs_setup
@@ -68,6 +94,21 @@ def configured_password(config: DatastoreConfig) -> str:
     Raises:
         CheckUnavailableError: The file or the variable is missing.
     """
+    passwords = [WITHHELD]
+    return passwords[-1] if _has_password(config, passwords.append) else ""
+
+
+@reading(
+    "store.has_password",
+    key=lambda config, _: (config.password_env, config.password_file),
+    classes=(CheckUnavailableError,),
+)
+def _has_password(config: DatastoreConfig, take_password: Callable[[str], None], /) -> bool:
+    take_password(password := _read_password(config))
+    return bool(password)
+
+
+def _read_password(config: DatastoreConfig) -> str:
     if config.password_env:
         if config.password_env not in os.environ:
             raise CheckUnavailableError(

@@ -1,14 +1,13 @@
 """Finds the server process of a data store, and its addresses, through ``/proc``."""
 
 from collections.abc import Sequence
-from contextlib import suppress
-from pathlib import Path
 
 import msgspec
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.settings import StoreType
 from engine.core.procfs.tcp import TcpState
+from engine.host import files
 from engine.host.processes import (
     MAX_PROC_BYTES,
     path_in_root,
@@ -91,10 +90,6 @@ def unix_listeners(server: ServerProcess) -> list[str]:
 
 def user_name(server: ServerProcess) -> str:
     """Return the name of the server's user in the server's own file system, or an empty string."""
-    path = Path(path_in_root(server.pid, "/etc/passwd"))
-    with suppress(OSError):
-        if path.is_file():
-            with path.open(errors="replace") as file:
-                rows = (it.split(":") for it in file.read(MAX_PROC_BYTES).splitlines())
-            return next((it[0] for it in rows if it[2:3] == [str(server.uid)]), "")
-    return ""
+    accounts = files.regular_text(path_in_root(server.pid, "/etc/passwd"), MAX_PROC_BYTES) or ""
+    rows = (it.split(":") for it in accounts.splitlines())
+    return next((it[0] for it in rows if it[2:3] == [str(server.uid)]), "")

@@ -1,7 +1,6 @@
 """The base class of the SQL collectors, whose open connection also carries out fixes."""
 
 import threading
-import time
 from abc import abstractmethod
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
@@ -17,6 +16,7 @@ from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckFinding
+from engine.host import clock
 
 CACHE_S = 0.11
 """InnoDB refreshes its list of transactions only if nobody has read it for 0.1 s."""
@@ -84,7 +84,7 @@ class SqlCollector(StoreCollector[ConnectionT]):
         if self._context is None or not self._lock.acquire(timeout=self.timeout_s):
             raise CheckUnavailableError(f"{self.service} has not responded to the checks")
         try:
-            time.sleep(CACHE_S)
+            clock.sleep(CACHE_S)
             result = self.collect(replace(self._context, now_ms=max(now_ms, self._context.now_ms)))
             if self._open is None:
                 raise CheckUnavailableError(f"{self.service} refuses the monitor's connection")

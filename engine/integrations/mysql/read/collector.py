@@ -34,7 +34,7 @@ from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.integrations.mysql.locks import MetadataLock, metadata_blockers, with_held_locks
 from engine.integrations.mysql.read import signals as mysql_signals
-from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.integrations.mysql.read.connection import MysqlConnection, Row
 
 MAX_LOCKS = 5_000
 """Maximum number of locks or lock waits read at a time."""
@@ -83,7 +83,7 @@ SELECT t.PROCESSLIST_ID AS id, CONCAT_WS('.', OBJECT_TYPE, OBJECT_SCHEMA, OBJECT
 FROM performance_schema.metadata_locks l JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
 WHERE t.PROCESSLIST_ID IS NOT NULL LIMIT {MAX_LOCKS}"""  # noqa: S608
 _LAST_STATEMENTS = f"""
-SELECT t.PROCESSLIST_ID AS id, LEFT(s.SQL_TEXT, {MAX_STATEMENT_CHARS}) AS text
+SELECT t.PROCESSLIST_ID AS id, LEFT(s.SQL_TEXT, {MAX_STATEMENT_CHARS}) AS INFO
 FROM performance_schema.events_statements_current s JOIN performance_schema.threads t USING (THREAD_ID)
 WHERE t.PROCESSLIST_ID IN %s"""  # noqa: S608
 _TABLES_IN_USE = "SHOW OPEN TABLES WHERE In_use > 0"
@@ -216,7 +216,7 @@ def read_sessions(
     """
     # Without the PROCESS privilege this query fails, whereas the process list would only be short.
     transactions = {it["id"]: it for it in connection.query(_TRANSACTIONS)}
-    rows = connection.query(_SESSIONS)
+    rows = connection.query(_SESSIONS, scrub=_without_literals)
     sessions = [_session(it, transactions.get(it["ID"]), server_started_ms) for it in rows]
     kinds = {it.waits_for for it in sessions} - {None}
     if not (kinds or with_locks):
@@ -237,9 +237,9 @@ def read_sessions(
         ]
         for waiter, holders in metadata_blockers(locks).items():
             blockers[waiter] |= holders
-        if holding := tuple({holder for group in blockers.values() for holder in group}):
-            last = connection.query(_LAST_STATEMENTS, holding)
-            statements = {it["id"]: _masked(it["text"]) for it in last}
+        if holding := tuple(sorted({it for group in blockers.values() for it in group})):
+            last = connection.query(_LAST_STATEMENTS, holding, scrub=_without_literals)
+            statements = {it["id"]: it["INFO"] for it in last}
         programs = {it["id"]: it["name"] or "" for it in connection.query(_PROGRAMS)}
     if 0 < len(locks) < MAX_LOCKS:
         held: defaultdict[int, list[MetadataLock]] = defaultdict(list)
@@ -317,9 +317,17 @@ def _only_possible_holder(sessions: Sequence[Session], rows: Sequence[Mapping[st
     return others[0] if is_certain else 0
 
 
-def _masked(text: str | bytes | None) -> str:
+def _without_literals(row: Row) -> Row:
+    text = row["INFO"]
     decoded = text.decode(errors="replace") if isinstance(text, bytes) else text or ""
-    return mask_literals(decoded, mysql=True)
+    # mysqldump and mariadb-dump mark their queries with this comment, which masking removes.
+    is_dump = "/*!40001 SQL_NO_CACHE */" in decoded
+    return row | {"INFO": mask_literals(decoded, mysql=True), "is_dump": is_dump}
+
+
+def _without_error_texts(row: Row) -> Row:
+    """Keep only the number of an error, because its text may quote the row that could not be applied."""
+    return {name: it for name, it in row.items() if "Error" not in name}
 
 
 def _session(
@@ -333,15 +341,14 @@ def _session(
         waits_for = LockKind.ADVISORY
     elif re.fullmatch(r"waiting for (?!query cache).*(lock|table flush)", state):
         waits_for = LockKind.TABLE
-    statement = _masked(row["INFO"])
+    statement = row["INFO"]
     host = re.fullmatch(r"(.*):(\d+)", row["HOST"] or "")
     return Session(
         id=row["ID"],
         started_ms=started_ms,
         user=row["USER"] or "",
         database=row["DB"] or "",
-        # mysqldump and mariadb-dump mark their queries with this comment, which masking removes.
-        application="mysqldump" if "/*!40001 SQL_NO_CACHE */" in str(row["INFO"]) else "",
+        application="mysqldump" if row["is_dump"] else "",
         address=host[1] if host else "",
         port=int(host[2]) if host else 0,
         is_client=row["USER"] not in _SERVER_USERS and not row["COMMAND"].startswith("Binlog Dump"),
@@ -364,12 +371,11 @@ def _session(
 def _read_links(connection: MysqlConnection, service: str) -> tuple[ReplicationLink, ...]:
     statement = "SHOW ALL SLAVES STATUS" if connection.is_mariadb else "SHOW REPLICA STATUS"
     links: list[ReplicationLink] = []
-    for row in connection.query(statement):
+    for row in connection.query(statement, scrub=_without_error_texts):
         fields = {
             name.replace("Slave", "Replica").replace("Master", "Source"): value
             for name, value in row.items()
         }
-        # The error's text may quote the row that could not be applied, so only its number is kept.
         stopped = [
             f"the {thread} thread is not running"
             + (f" (error {number})" if (number := fields[f"Last_{thread}_Errno"]) else "")
@@ -383,7 +389,7 @@ def _read_links(connection: MysqlConnection, service: str) -> tuple[ReplicationL
 
 def _read_keys(connection: MysqlConnection) -> tuple[KeyRange, ...]:
     # The server silently omits the tables on which an account has no privilege.
-    grants: Sequence[str] = [str(*it.values()) for it in connection.query("SHOW GRANTS")]
+    grants = connection.grants()
     if not any(
         re.search(r"\b(REFERENCES|SELECT|ALL PRIVILEGES)\b.* ON \*\.\*", it) for it in grants
     ):

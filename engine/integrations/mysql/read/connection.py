@@ -4,11 +4,13 @@ A proxy may share the server's session with other clients, so each statement car
 """
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
+    STORE_ERRORS,
     TIMEOUT_S,
     AccessDeniedError,
     Login,
@@ -17,6 +19,7 @@ from engine.checks.datastores.read.access import (
     StoreError,
     StoreFullError,
 )
+from engine.host.readings import reading
 
 _TOO_MANY_CONNECTIONS = 1040
 _DENIED = frozenset({1044, 1130, 1142, 1143, 1227, 1862, 3159})
@@ -26,18 +29,37 @@ _CHANGES_NO_DATA = re.compile(r"SELECT\b|SHOW\b|KILL\b|IF EXISTS \(SELECT\b|CALL
 _MARIADB_LIMITS = "SET STATEMENT max_statement_time = 3, lock_wait_timeout = 1 FOR"
 _MYSQL_LIMITS = "/*+ MAX_EXECUTION_TIME(3000) SET_VAR(lock_wait_timeout = 1) */"
 
+Row = dict[str, Any]
+Scrub = Callable[[Row], Row]
+"""Removes from a row what no recording may contain, such as the literals in a client's query."""
+
 
 class MysqlConnection:
     """One session, which changes no data unless ``may_write`` is set. All methods raise ``StoreError``."""
 
     def __init__(self, access: StoreAccess, login: Login, *, may_write: bool = False) -> None:
-        import pymysql
-
         self.login = login
         self._may_write = may_write
+        self._connection: Any = None
+        """The driver's connection, which only readings use. A replay has none."""
+        self._log_in(access, login)
+        try:
+            (server,) = self._run("SELECT VERSION() AS version, @@basedir AS base")
+            self.is_mariadb = "mariadb" in server["version"].lower()
+            self.is_rds = "/rdsdbbin/" in str(server["base"])
+            if may_write:  # Accounts are created on the server's own socket, without a proxy.
+                self._run("SET SESSION lock_wait_timeout = 1")
+        except StoreError:
+            self.close()
+            raise
+
+    @reading("mysql.login", key=lambda _self, _access, login: login.key, classes=STORE_ERRORS)
+    def _log_in(self, access: StoreAccess, login: Login, /) -> None:
+        import pymysql
+
         self._errors = (pymysql.Error, OSError, ValueError, RuntimeError)
         context = access.tls_context(login)
-        self._connection: Any = pymysql.Connection(
+        self._connection = pymysql.Connection(
             user=login.user or CLIENT_NAME,
             password=login.password.encode(),
             host=login.endpoint.host or None,
@@ -59,17 +81,8 @@ class MysqlConnection:
         except self._errors as error:
             opened.close()
             raise _store_error(error) from None
-        try:
-            (server,) = self._run("SELECT VERSION() AS version, @@basedir AS base")
-            self.is_mariadb = "mariadb" in server["version"].lower()
-            self.is_rds = "/rdsdbbin/" in str(server["base"])
-            if may_write:  # Accounts are created on the server's own socket, without a proxy.
-                self._run("SET SESSION lock_wait_timeout = 1")
-        except StoreError:
-            self.close()
-            raise
 
-    def query(self, statement: str, *parameters: object) -> list[dict[str, Any]]:
+    def query(self, statement: str, *parameters: object, scrub: Scrub | None = None) -> list[Row]:
         """Run a statement and return its rows. Parameters are written as ``%s``."""
         statement = statement.lstrip()
         if not (self._may_write or _CHANGES_NO_DATA.match(statement)):
@@ -79,9 +92,18 @@ class MysqlConnection:
             statement = f"{_MARIADB_LIMITS} {statement}"
         elif is_select:
             statement = f"SELECT {_MYSQL_LIMITS}{statement.removeprefix('SELECT')}"
-        return self._run(statement, *parameters)
+        return self._run(statement, parameters, scrub)
 
-    def query_statistics(self, statement: str) -> list[dict[str, Any]]:
+    def grants(self, user: str = "") -> list[str]:
+        """Return the grants of a local account, by default this one, without the hash of its password."""
+
+        def without_hash(row: Row) -> Row:
+            return {"grant": str(*row.values()).partition(" IDENTIFIED ")[0]}
+
+        query = ("SHOW GRANTS FOR %s@'localhost'", user) if user else ("SHOW GRANTS",)
+        return [it["grant"] for it in self.query(*query, scrub=without_hash)]
+
+    def query_statistics(self, statement: str) -> list[Row]:
         """Run a query of table statistics without MySQL's cache, which keeps them for a day."""
         if self.is_mariadb:
             return self.query(statement)
@@ -94,20 +116,29 @@ class MysqlConnection:
             self._run("SET SESSION information_schema_stats_expiry = DEFAULT")
             self._run("ROLLBACK")
 
-    def _run(self, statement: str, *parameters: object) -> list[dict[str, Any]]:
+    @reading(
+        "mysql.query",
+        key=lambda self, statement, parameters=(), _=None: (self.login.key, statement, parameters),
+        classes=STORE_ERRORS,
+    )
+    def _run(
+        self, statement: str, parameters: tuple[object, ...] = (), scrub: Scrub | None = None, /
+    ) -> list[Row]:
         try:
             with self._connection.cursor() as cursor:
                 cursor.execute(statement, parameters or None)
-                return list(cursor.fetchall())
+                rows: list[Row] = list(cursor.fetchall())
         except self._errors as error:
             raise _store_error(error) from None
+        return list(map(scrub, rows)) if scrub else rows
 
     def ping(self) -> None:
         self._run("SELECT 1")
 
     def close(self) -> None:
-        with suppress(*self._errors):
-            self._connection.close()
+        if self._connection is not None:
+            with suppress(*self._errors):
+                self._connection.close()
 
 
 def _store_error(error: Exception) -> StoreError:

@@ -23,7 +23,7 @@ _NO_BACKUP = "COMMAND NOT LIKE 'Binlog%%' AND COALESCE(INFO, '') NOT LIKE '%%400
 
 def signal_right(connection: MysqlConnection) -> SignalRight:
     """Return whose sessions the account may end, according to its grants."""
-    lines = _grants(connection)
+    lines = connection.grants()
     grants = _global_privileges(lines)
     if not _may_kill(grants):
         may_call = connection.is_rds and ("EXECUTE" in grants or _has_rds_procedures(lines))
@@ -36,7 +36,7 @@ def signal_right(connection: MysqlConnection) -> SignalRight:
 def was_granted(connection: MysqlConnection, user: str) -> bool:
     """Check whether the monitoring account was given the right to end sessions, and not just all rights."""
     try:
-        lines = _grants(connection, user if connection.login.is_administrator else "")
+        lines = connection.grants(user if connection.login.is_administrator else "")
     except StoreError as error:
         if error.code != _NO_SUCH_ACCOUNT:
             raise
@@ -45,11 +45,6 @@ def was_granted(connection: MysqlConnection, user: str) -> bool:
     # Other monitoring tools ask for SUPER, so an account that is shared with one often has it.
     is_administrator = any(it in grants for it in ("ALL PRIVILEGES", "CREATE USER", "SUPER"))
     return _has_rds_procedures(lines) or (_may_kill(grants) and not is_administrator)
-
-
-def _grants(connection: MysqlConnection, user: str = "") -> list[str]:
-    query = ("SHOW GRANTS FOR %s@'localhost'", user) if user else ("SHOW GRANTS",)
-    return [str(*it.values()) for it in connection.query(*query)]
 
 
 def _global_privileges(grants: Sequence[str]) -> str:
@@ -84,7 +79,7 @@ def close_idle(connection: MysqlConnection, sessions: Sequence[Session]) -> int:
 def _kill(connection: MysqlConnection, scope: str, session: Session, guard: str) -> bool:
     check, kill = f"{_SESSION} AND {guard}", f"KILL {scope} {session.id:d}"
     try:
-        if connection.is_rds and not _may_kill(_global_privileges(_grants(connection))):
+        if connection.is_rds and not _may_kill(_global_privileges(connection.grants())):
             kill = f"CALL mysql.rds_kill{'_query' * (scope == 'QUERY')}({session.id:d})"
         elif connection.is_mariadb:
             both = f"IF EXISTS ({check}) THEN {kill}; SELECT 1; END IF"

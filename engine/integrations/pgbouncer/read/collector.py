@@ -38,8 +38,7 @@ class Console(PostgresConnection):
 
     def show(self, subject: str) -> list[_Row]:
         """Return the rows of a ``SHOW`` command by column name, since the columns vary by version."""
-        rows = self._run(f"SHOW {subject}")
-        names = [it["name"] for it in self._connection.columns or ()]
+        names, rows = self._exchange(f"SHOW {subject}", {}, None)
         return [dict(zip(names, it, strict=False)) for it in rows]
 
     def ping(self) -> None:

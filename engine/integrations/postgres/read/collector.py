@@ -1,6 +1,5 @@
 """The collector for PostgreSQL 12 and later."""
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from functools import lru_cache, partial
@@ -41,6 +40,7 @@ from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.wording import listed
+from engine.host import clock
 from engine.host.processes import proc_text
 from engine.integrations.pgbouncer.pools import (
     is_stalled,
@@ -51,7 +51,7 @@ from engine.integrations.pgbouncer.pools import (
 from engine.integrations.pgbouncer.read.collector import PoolerReading, Poolers
 from engine.integrations.postgres.read import signals as postgres_signals
 from engine.integrations.postgres.read.connection import PostgresConnection
-from engine.integrations.postgres.read.standby import RECEIVER, read_standby
+from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
 from engine.integrations.postgres.standby import PRIMARY_LOST, StandbyHistory
 
 MAX_WAITERS = 200
@@ -81,6 +81,7 @@ SELECT pid, (extract(epoch FROM backend_start) * 1000)::bigint, usename, datname
   wait_event_type, wait_event, usesysid IN (SELECT oid FROM pg_roles WHERE rolsuper)
 FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND datname IS NOT NULL
 ORDER BY xact_start NULLS LAST LIMIT {MAX_SESSIONS}"""  # noqa: S608 - Only constants.
+_STATEMENT_COLUMN = 12
 # pg_locks.waitstart exists from version 14.
 _WAITS = f"""
 SELECT pid, (pg_blocking_pids(pid))[1:{MAX_WAITERS}], waited FROM (
@@ -293,7 +294,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         if query in self._rejected:
             return []
         try:
-            return connection.query(query)
+            return connection.query(query, without_password if query == RECEIVER else None)
         except UnsupportedError as error:
             if query not in _OPTIONAL_QUERIES:
                 raise
@@ -348,9 +349,9 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         # Grants on sequences would appear in every dump and break restores on other servers, so the
         # monitoring account has none. The local administrator's access is used where it exists.
         others = [] if connection.login.is_administrator else access.administrator_logins()
-        deadline = time.monotonic() + TIMEOUT_S
+        deadline = clock.monotonic_s() + TIMEOUT_S
         for name in due if once else due[:MAX_DATABASES_PER_RUN]:
-            if time.monotonic() > deadline:
+            if clock.monotonic_s() > deadline:
                 raise StoreError("there was no time to read the sequences of all databases")
             earlier = self._keys.pop(name, None)
             logins = [connection.login] * may_connect[name] + others
@@ -396,7 +397,7 @@ def _leave_if_stopping(access: StoreAccess) -> None:
 
 def read_sessions(connection: PostgresConnection) -> list[Session]:
     """Return the sessions other than this one, with the blockers of those that wait for a lock."""
-    sessions = [_session(row) for row in connection.query(_SESSIONS)]
+    sessions = [_session(row) for row in connection.query(_SESSIONS, _without_literals)]
     if not any(it.waits_for for it in sessions):
         return sessions
     waits = {pid: (blockers, waited) for pid, blockers, waited in connection.query(_WAITS)}
@@ -431,6 +432,11 @@ def _with_locks(connection: PostgresConnection, sessions: Sequence[Session]) -> 
     return described
 
 
+def _without_literals(row: list[Any]) -> list[Any]:
+    row[_STATEMENT_COLUMN] = _masked(row[_STATEMENT_COLUMN] or "")
+    return row
+
+
 def _session(row: Sequence[Any]) -> Session:
     pid, started_ms, user, database, application, address, port, is_client, is_active = row[:9]
     state_ms, transaction_ms, has_written, statement, wait_type, wait, is_superuser = row[9:]
@@ -447,7 +453,7 @@ def _session(row: Sequence[Any]) -> Session:
         state_ms=max(0, state_ms or 0),
         transaction_ms=0 if transaction_ms is None else max(1, transaction_ms),
         has_written=has_written,
-        statement=_masked(statement or ""),
+        statement=statement,
         waits_for=_LOCK_KINDS.get(wait, LockKind.ROW) if wait_type == "Lock" else None,
         waits_for_replica=wait == "SyncRep",
         activity=f"{wait_type} {wait}" if wait else "",

@@ -4,11 +4,13 @@ A pooler such as PgBouncer gives the server's session to another client after ea
 Every setting is therefore local to the transaction of one statement.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
+    STORE_ERRORS,
     AccessDeniedError,
     Login,
     LoginRejectedError,
@@ -17,6 +19,7 @@ from engine.checks.datastores.read.access import (
     StoreFullError,
     UnsupportedError,
 )
+from engine.host.readings import reading
 
 _LOCAL_SETTINGS = (
     "SET LOCAL statement_timeout = 3000; SET LOCAL lock_timeout = 500; "
@@ -32,20 +35,30 @@ _UNSUPPORTED = ("0A000", "42883")
 _NOT_POOLED = ("no such database", "bouncer config error")
 """PgBouncer's messages for a database that it does not serve. The second is for ``auth_type = any``."""
 
+Scrub = Callable[[list[Any]], list[Any]]
+"""Removes from a row what no recording may contain, such as the literals in a client's query."""
+
 
 class PostgresConnection:
     """One PostgreSQL session. All methods raise ``StoreError``."""
 
     def __init__(self, access: StoreAccess, login: Login, database: str = "") -> None:
+        self.login = login
+        self._key = (login.key, database or access.config.database)
+        self._connection: Any = None
+        """The driver's connection, which only readings use. A replay has none."""
+        self._log_in(access, login, database)
+
+    @reading("postgres.login", key=lambda self, *_: self._key, classes=STORE_ERRORS)
+    def _log_in(self, access: StoreAccess, login: Login, database: str, /) -> None:
         import pg8000.native
 
-        self.login = login
         self._errors = (pg8000.native.Error, OSError, ValueError, KeyError)
         context = access.tls_context(login)
         is_direct = access.server is not None and not access.config.address
         opened = access.open_socket(login)
         try:
-            self._connection: Any = pg8000.native.Connection(
+            self._connection = pg8000.native.Connection(
                 login.user or CLIENT_NAME,
                 host=login.endpoint.host,
                 database=database or access.config.database,
@@ -65,10 +78,12 @@ class PostgresConnection:
             opened.close()
             raise _store_error(error) from None
 
-    def query(self, statement: str) -> list[list[Any]]:
+    def query(self, statement: str, scrub: Scrub | None = None) -> list[list[Any]]:
         """Run a statement in a read-only transaction and return its rows."""
         # A session-wide setting would hide the server's own default_transaction_read_only.
-        return self.execute(f"SET TRANSACTION READ ONLY; {statement}")
+        return self._exchange(
+            f"{_LOCAL_SETTINGS}; SET TRANSACTION READ ONLY; {statement}", {}, scrub
+        )[1]
 
     def execute(self, statement: str, **parameters: object) -> list[list[Any]]:
         """Run a statement that may change something. Parameters are written as ``:name``."""
@@ -87,17 +102,31 @@ class PostgresConnection:
         return rows
 
     def _run(self, statement: str, **parameters: object) -> list[list[Any]]:
+        return self._exchange(statement, parameters, None)[1]
+
+    @reading(
+        "postgres.query",
+        key=lambda self, statement, parameters, _: (self._key, statement, parameters),
+        classes=STORE_ERRORS,
+    )
+    def _exchange(
+        self, statement: str, parameters: dict[str, object], scrub: Scrub | None, /
+    ) -> tuple[list[str], list[list[Any]]]:
+        """Send a statement, and return the names of its columns and its rows."""
         try:
-            return self._connection.run(statement, **parameters) or []
+            rows: list[list[Any]] = self._connection.run(statement, **parameters) or []
         except self._errors as error:
             raise _store_error(error) from None
+        names = [it["name"] for it in self._connection.columns or ()]
+        return names, list(map(scrub, rows)) if scrub else rows
 
     def ping(self) -> None:
         self._run("SELECT 1")
 
     def close(self) -> None:
-        with suppress(*self._errors):
-            self._connection.close()
+        if self._connection is not None:
+            with suppress(*self._errors):
+                self._connection.close()
 
 
 def _store_error(error: Exception) -> StoreError:

@@ -3,22 +3,27 @@
 import os
 from contextlib import suppress
 from functools import lru_cache
-from pathlib import Path
 
 import msgspec
 
 from engine.checks.datastores.read.processes import ServerProcess
+from engine.host import files
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
 from engine.host.processes import path_in_root, proc_text
+from engine.host.readings import reading
 
 DOCKER_TIMEOUT_S = 3.0
 MAX_NAME_CHARS = 63
 """PostgreSQL's limit for the name of a role."""
 
 
+@reading("postgres.image_user", key=lambda server: server.pid)
 def image_superuser(server: ServerProcess) -> str:
-    """Return the name that was chosen with ``POSTGRES_USER``, or an empty string."""
+    """Return the name that was chosen with ``POSTGRES_USER``, or an empty string.
+
+    This is one reading, because the environment also has the superuser's password.
+    """
     name = _named_in(proc_text(server.pid, "environ").split("\0"), server.pid)
     if not name and server.container:
         # Newer images remove the variable before they start the server.
@@ -36,10 +41,6 @@ def _configured_name(container: str, pid: int) -> str:
 
 def _named_in(environment: list[str], pid: int) -> str:
     variables = {name: value for name, _, value in (it.partition("=") for it in environment)}
-    if file := variables.get("POSTGRES_USER_FILE"):
-        path = Path(path_in_root(pid, file))
-        with suppress(OSError):
-            if path.is_file():
-                with path.open(errors="replace") as opened:
-                    return opened.readline(MAX_NAME_CHARS).strip()
-    return variables.get("POSTGRES_USER", "")
+    file = variables.get("POSTGRES_USER_FILE")
+    text = files.regular_text(path_in_root(pid, file), MAX_NAME_CHARS) if file else None
+    return variables.get("POSTGRES_USER", "") if text is None else text.partition("\n")[0].strip()

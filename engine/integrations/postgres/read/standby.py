@@ -5,12 +5,13 @@ import socket
 import struct
 from collections.abc import Callable
 from typing import Any
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from engine.checks.datastores.read.access import StoreAccess
 from engine.host.effects import ConnectionTest
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of
+from engine.host.readings import reading
 from engine.integrations.postgres.standby import Standby
 
 SILENT_MS = 5_000
@@ -79,6 +80,13 @@ def primary_address(conninfo: str) -> tuple[str, str, str]:
     return host, options.get("port") or "5432", options.get("user") or "postgres"
 
 
+def without_password(row: list[Any]) -> list[Any]:
+    """Return a row of ``RECEIVER`` whose connection string has only the host, the port and the user."""
+    options = dict(zip(("host", "port", "user"), primary_address(row[0]), strict=True))
+    return [row[0] and f"postgres://?{urlencode(options)}", *row[1:]]
+
+
+@reading("postgres.readiness")
 def _accepts(host: str, port: str, user: str) -> bool | None:
     """Check whether a server accepts connections. Return None if the address cannot be tested.
 

@@ -10,6 +10,7 @@ import msgspec
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueHistory, QueueReading
 from engine.checks.datastores.read.access import (
+    STORE_ERRORS,
     AccessDeniedError,
     Login,
     LoginRejectedError,
@@ -21,6 +22,7 @@ from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.worker_activity import WorkerActivity
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.debounce import Debouncer
+from engine.host.readings import reading
 from engine.integrations.rabbitmq.findings import ALARM, SETTLE_MS, BrokerNode, alarm_findings
 
 MAX_RESPONSE_BYTES = 4 << 20
@@ -80,14 +82,29 @@ class ManagementApi:
 
     def __init__(self, access: StoreAccess, login: Login) -> None:
         self._access = access
-        self._login = login
+        self.login = login
         self.ping()
 
     def get(self, path: str, reply: type[ReplyT]) -> ReplyT:
         """Request ``/api/PATH`` and decode the response. Redirects are not followed."""
+        status, body = self._request(path)
+        if status in (401, 403):
+            kind = LoginRejectedError if status == 401 else AccessDeniedError
+            raise kind(f"the management API rejects the user {self.login.user}")
+        if status != 200:
+            raise StoreError(f"the management API responds with HTTP {status}")
+        try:
+            return msgspec.json.decode(body, type=reply)
+        except (msgspec.DecodeError, RecursionError) as error:
+            raise StoreError(f"the management API sent an unexpected response ({error})") from None
+
+    @reading(
+        "rabbitmq.request", key=lambda self, path: (self.login.key, path), classes=STORE_ERRORS
+    )
+    def _request(self, path: str, /) -> tuple[int, bytes]:
         import http.client
 
-        login = self._login
+        login = self.login
         secret = base64.b64encode(f"{login.user}:{login.password}".encode()).decode()
         # The server closes idle connections sooner than the next run, so each request has its own.
         connection = http.client.HTTPConnection(login.endpoint.host, login.endpoint.port)
@@ -99,20 +116,11 @@ class ManagementApi:
                 connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
             connection.request("GET", f"/api/{path}", headers={"Authorization": f"Basic {secret}"})
             with connection.getresponse() as response:
-                status, body = response.status, response.read(MAX_RESPONSE_BYTES)
+                return response.status, response.read(MAX_RESPONSE_BYTES)
         except (OSError, http.client.HTTPException) as error:
             raise StoreError(f"the management API does not respond ({error})") from None
         finally:
             connection.close()
-        if status in (401, 403):
-            kind = LoginRejectedError if status == 401 else AccessDeniedError
-            raise kind(f"the management API rejects the user {login.user}")
-        if status != 200:
-            raise StoreError(f"the management API responds with HTTP {status}")
-        try:
-            return msgspec.json.decode(body, type=reply)
-        except (msgspec.DecodeError, RecursionError) as error:
-            raise StoreError(f"the management API sent an unexpected response ({error})") from None
 
     def ping(self) -> None:
         self.get("whoami", msgspec.Raw)

@@ -2,6 +2,7 @@
 
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
@@ -70,11 +71,15 @@ def _slow_commands(
     connection: RedisConnection, info: RedisInfo, context: CheckContext
 ) -> tuple[SlowCommand, ...]:
     now_ms = info.number("server_time_usec") // 1000 or context.now_ms
+    entries = connection.call("SLOWLOG", "GET", MAX_SLOW_COMMANDS, scrub=_without_arguments)
     return tuple(
-        SlowCommand(words[0][:32].decode(errors="replace").upper(), us // 1000, now_ms - at * 1000)
-        for _, at, us, words, *_ in connection.call("SLOWLOG", "GET", MAX_SLOW_COMMANDS)
-        if words
+        SlowCommand(name.decode(errors="replace").upper(), us // 1000, now_ms - at * 1000)
+        for at, us, name in entries
     )
+
+
+def _without_arguments(entries: list[Any]) -> list[tuple[int, int, bytes]]:
+    return [(at, us, words[0][:32]) for _, at, us, words, *_ in entries if words]
 
 
 def _clients(

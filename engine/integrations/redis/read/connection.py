@@ -1,12 +1,13 @@
 """A connection to Redis or Valkey, through redis-py."""
 
 import socket
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
+    STORE_ERRORS,
     TIMEOUT_S,
     AccessDeniedError,
     Login,
@@ -15,15 +16,42 @@ from engine.checks.datastores.read.access import (
     StoreError,
     StoreFullError,
 )
+from engine.host.readings import reading
 from engine.integrations.redis.findings import RedisInfo
 
 Command = Sequence[str | bytes | int]
+Scrub = Callable[[Any], object]
+"""Removes from a reply what no recording may contain, such as the content of a job."""
+_ERRORS = {it.__name__: it for it in STORE_ERRORS}
+
+
+class _ErrorReply(NamedTuple):
+    """A ``StoreError`` among the replies, as plain data."""
+
+    kind: str
+    message: str
+    code: str
 
 
 class RedisConnection:
     """One connection. All methods raise ``StoreError``."""
 
     def __init__(self, access: StoreAccess, login: Login) -> None:
+        self.login = login
+        self._connection: Any = None
+        """The driver's connection, which only readings use. A replay has none."""
+        self.rejects_writes = False
+        """Whether the last ``ping`` showed that the server rejects writes after a failed save."""
+        try:
+            self._log_in(access, login)
+            self.ping()
+            self.pipeline([("CLIENT", "SETNAME", CLIENT_NAME)])
+        except StoreError:
+            self.close()
+            raise
+
+    @reading("redis.login", key=lambda _self, _access, login: login.key, classes=STORE_ERRORS)
+    def _log_in(self, access: StoreAccess, login: Login, /) -> None:
         import redis.exceptions
 
         sockets = [access.open_socket(login)]
@@ -51,16 +79,8 @@ class RedisConnection:
         self._exceptions = redis.exceptions
         untyped: Any = PreparedConnection  # The driver's constructor has no annotations.
         self._connection = untyped(socket_timeout=TIMEOUT_S, protocol=2)
-        self.rejects_writes = False
-        """Whether the last ``ping`` showed that the server rejects writes after a failed save."""
-        try:
-            if login.password:
-                self._authenticate(login)
-            self.ping()
-            self.pipeline([("CLIENT", "SETNAME", CLIENT_NAME)])
-        except StoreError:
-            self.close()
-            raise
+        if login.password:
+            self._authenticate(login)
 
     def _authenticate(self, login: Login) -> None:
         try:
@@ -68,20 +88,29 @@ class RedisConnection:
         except AccessDeniedError as error:
             raise LoginRejectedError(str(error)) from None
 
-    def pipeline(self, commands: Sequence[Command]) -> list[Any]:
+    def pipeline(self, commands: Sequence[Command], scrub: Scrub | None = None) -> list[Any]:
         """Send commands together. The reply to a rejected command is a ``StoreError``."""
-        if not commands:
-            return []
+        return [
+            _ERRORS[it.kind](it.message, it.code) if isinstance(it, _ErrorReply) else it
+            for it in (self._exchange(commands, scrub) if commands else ())
+        ]
+
+    @reading(
+        "redis.commands",
+        key=lambda self, commands, _: (self.login.key, commands),
+        classes=(*STORE_ERRORS, _ErrorReply),
+    )
+    def _exchange(self, commands: Sequence[Command], scrub: Scrub | None, /) -> list[object]:
         try:
             packed = self._connection.pack_commands(commands)
             self._connection.send_packed_command(packed, check_health=False)
-            return [self._reply() for _ in commands]
+            return [self._reply(scrub) for _ in commands]
         except (self._exceptions.RedisError, OSError) as error:
             raise self._store_error(error) from None
 
-    def call(self, *command: str | bytes | int) -> Any:  # noqa: ANN401 - Depends on the command.
+    def call(self, *command: str | bytes | int, scrub: Scrub | None = None) -> Any:  # noqa: ANN401
         """Send one command and return its reply."""
-        (reply,) = self.pipeline([command])
+        (reply,) = self.pipeline([command], scrub)
         if isinstance(reply, StoreError):
             raise reply
         return reply
@@ -101,14 +130,17 @@ class RedisConnection:
         self.rejects_writes = isinstance(reply, StoreError) and reply.code == "MISCONF"
 
     def close(self) -> None:
-        with suppress(self._exceptions.RedisError, OSError):
-            self._connection.disconnect()
+        if self._connection is not None:
+            with suppress(self._exceptions.RedisError, OSError):
+                self._connection.disconnect()
 
-    def _reply(self) -> object:
+    def _reply(self, scrub: Scrub | None) -> object:
         try:
-            return self._connection.read_response()
+            reply = self._connection.read_response()
         except self._exceptions.ResponseError as error:
-            return self._store_error(error)
+            refusal = self._store_error(error)
+            return _ErrorReply(type(refusal).__name__, str(refusal), refusal.code)
+        return scrub(reply) if scrub else reply
 
     def _store_error(self, error: Exception) -> StoreError:
         message = str(error).rstrip(".")

@@ -94,7 +94,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection]):
         queues: set[_Queue] = set()
         for database in info.databases[:MAX_DATABASES]:
             connection.call("SELECT", database)
-            for key in self._find_registries(connection, database):
+            for key in sorted(self._find_registries(connection, database)):
                 queues.update(_queues_in(database, key, connection.call("SMEMBERS", key)))
         # Sidekiq registers a queue with its first job, which a stuck worker would never take.
         if info.number("connected_clients") <= MAX_LISTED_CLIENTS // 10 and (
@@ -117,7 +117,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection]):
             self._cursors[database, pattern] = cursor
         # Celery's remote control and events use exchanges too, but these carry no jobs.
         candidates = [it for it in keys if not it.endswith((b".pidbox", b"celeryev"))]
-        candidates = sorted(candidates, key=len)[:MAX_REGISTRIES]
+        candidates = sorted(candidates, key=lambda it: (len(it), it))[:MAX_REGISTRIES]
         sizes = connection.pipeline([("SCARD", it) for it in candidates])
         _raise_denial(sizes)
         self._registries[database] = {
@@ -157,21 +157,23 @@ class RedisQueueCollector(StoreCollector[RedisConnection]):
         lengths = {
             key: it for key, it in zip(keys, replies, strict=True) if isinstance(it, int) and it
         }
-        replies = connection.pipeline([("LINDEX", it, keys[it]) for it in lengths])
+        replies = connection.pipeline([("LINDEX", it, keys[it]) for it in lengths], _checksum)
         _raise_denial(replies)
-        oldest = {
-            key: it for key, it in zip(lengths, replies, strict=True) if isinstance(it, bytes)
-        }
+        oldest = {key: it for key, it in zip(lengths, replies, strict=True) if isinstance(it, int)}
         selection = ("-n", str(database)) if database else ()
         for it in queues:
             yield QueueReading(
                 name=f"{it.name} (database {database})" if database else it.name,
                 system=it.system,
                 length=sum(lengths.get(key, 0) for key in it.keys),
-                position=sum(zlib.crc32(oldest.get(key, b"")) for key in it.keys),
+                position=sum(oldest.get(key, 0) for key in it.keys),
                 consumers=self._consumers.get(database, ()),
                 command=self.store.command(*selection, "llen", it.keys[0].decode(errors="replace")),
             )
+
+
+def _checksum(job: bytes | None) -> int:
+    return zlib.crc32(job or b"")
 
 
 def _raise_denial(replies: Sequence[object]) -> None:

@@ -7,14 +7,15 @@ import socket
 import subprocess
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from chaos.fleet.stores import accessible_binaries
-from engine.checks.collector import CheckContext, ServiceTarget
+from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.model import FindingSeverity
 from engine.core.process.server_binaries import postgres_bin_directory, redis_server
+from tests.replayed import record, replay
 
 OWNER = pwd.getpwnam("nobody") if os.geteuid() == 0 else pwd.getpwuid(os.geteuid())
 AS_OWNER = {"user": OWNER.pw_uid, "group": OWNER.pw_gid} if os.geteuid() == 0 else {}
@@ -96,7 +97,8 @@ class Monitor:
             ServiceTarget(name="db", pids=(pid,)),
             ServiceTarget(name="web", pids=(os.getpid(),)),
         )
-        self.collectors = datastore_collectors(self.services[:1], settings or {}, credentials_dir)
+        self.settings, self.credentials_dir = settings or {}, credentials_dir
+        self.collectors = datastore_collectors(self.services[:1], self.settings, credentials_dir)
         self.now_ms = 1_000_000
         self.unavailable, self.unsupported = [], []
 
@@ -114,6 +116,25 @@ class Monitor:
 
     def alerts(self, after_s=5, **options):
         return [it for it in self.run(after_s, **options) if it.severity > FindingSeverity.INFO]
+
+    def replayed(self, *secrets):
+        """Return the findings of a single run, whose recording must replay and hold no secret."""
+
+        def observe():
+            context = CheckContext(now_ms=self.now_ms, services=self.services, deep=True, once=True)
+            results, stores = [], [it for it in self.services if it.name != "web"]
+            for it in datastore_collectors(stores, self.settings, self.credentials_dir):
+                with closing(it):
+                    try:
+                        results += it.collect(context).findings
+                    except CheckUnavailableError as error:
+                        results.append(error.reason)
+            return results
+
+        results, recording = record(observe)
+        assert replay(recording, observe) == (results, [])
+        assert [it for it in secrets if it in str(recording)] == []
+        return results
 
     def close(self):
         for it in self.collectors:

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import tempfile
 import threading
+import time
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -12,6 +13,8 @@ import pymysql
 import pytest
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.credentials import load_account
+from engine.checks.datastores.read.sql_collector import CACHE_S
 from engine.checks.model import FindingSeverity
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
@@ -179,3 +182,15 @@ def test_a_stopped_replica_is_a_warning_but_not_read_only(server, monitor):
     finally:
         run(server.admin, "RESET REPLICA ALL")
     assert (finding.check, finding.severity) == ("datastore.replication", FindingSeverity.WARNING)
+
+
+def test_a_lock_is_replayed_without_passwords_and_literals(server, monitor):
+    run(server.client(), "BEGIN", "UPDATE posts SET title = 'Tulip-42x'")
+    server.start_waiting("UPDATE posts SET title = 'Tulip-42x'")
+    password = load_account(server.paths.credentials, "db").password
+
+    def replayed_checks():
+        time.sleep(CACHE_S)
+        return {it.check for it in monitor.replayed("Tulip-42x", password, "IDENTIFIED")}
+
+    until(lambda: "database.blocked" in replayed_checks())

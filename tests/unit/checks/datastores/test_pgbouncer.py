@@ -187,3 +187,11 @@ def test_without_the_console_the_database_reports_what_it_shows(server, pooler):
         (finding,) = until(monitor.alerts)
     assert (finding.severity, finding.session) == (FindingSeverity.WARNING, None)
     assert "under the name export. The console of pool cannot be read" in finding.summary
+
+
+def test_an_exhausted_pool_is_replayed(server, pooler):
+    exhaust(pooler)
+    with pooler.monitor(server, {}) as monitor:
+        Fixer(monitor).critical("pooler.exhausted")
+        found = {(it.check, it.service) for it in monitor.replayed()}
+    assert {("pooler.exhausted", "pool"), ("datastore.connections", "db")} <= found

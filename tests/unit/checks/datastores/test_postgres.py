@@ -233,3 +233,9 @@ def test_a_function_that_the_server_lacks_is_tried_once_and_costs_one_check(serv
         monitor.run(after_s=3_600)
     assert first.checks == ("postgres.replication_slot",)
     assert (monitor.unsupported, monitor.unavailable) == ([first], [])
+
+
+def test_a_lock_is_replayed_without_the_literals_of_queries(server, monitor):
+    server.client("export").run("BEGIN; UPDATE issues SET title = 'Tulip-42x'")
+    server.start_waiting("UPDATE issues SET title = 'Tulip-42x'")
+    until(lambda: "database.blocked" in {it.check for it in monitor.replayed("Tulip-42x")})

@@ -125,3 +125,11 @@ def test_a_dead_primary_blames_no_replica_and_yields_the_promote_command(pair):
 )
 def test_the_address_of_the_primary_is_parsed_without_the_password(conninfo, expected):
     assert primary_address(conninfo) == expected
+
+
+def test_a_lost_primary_is_replayed_without_the_password_of_replication(pair):
+    pair.primary.send_signal(signal.SIGQUIT)
+    pair.primary.wait()
+    until(lambda: pair.monitor.find(LOST))
+    (lost,) = (it for it in pair.monitor.replayed("example-password") if it.check == LOST)
+    assert lost.object.name.startswith("127.0.0.1:")

@@ -12,6 +12,7 @@ from contextlib import closing
 import pytest
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.datastores.read.credentials import load_account
 from engine.checks.model import FindingSeverity
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
@@ -95,3 +96,5 @@ def test_the_monitoring_account_sees_unconsumed_queues_and_alarms(broker, tmp_pa
         control("set_disk_free_limit", "1000000GB")
         until(lambda: any(it.severity is FindingSeverity.CRITICAL for it in monitor.run()))
         assert monitor.find("rabbitmq.alarm").object.kind == "disk"
+        password = load_account(paths.credentials, "db").password
+        assert "rabbitmq.alarm" in {it.check for it in monitor.replayed(password)}

@@ -152,3 +152,18 @@ def test_a_rejected_login_is_not_repeated_at_each_run(client, monitor):
         with pytest.raises(CheckUnavailableError):
             monitor.run()
     assert client.info()["total_connections_received"] == before + 1
+
+
+@pytest.mark.parametrize("password", ["Tulip-42x", "Tulip-wrong"])
+def test_a_single_run_is_replayed_without_passwords_and_jobs(server, client, tmp_path, password):
+    client.config_set("slowlog-log-slower-than", 0)
+    client.sadd("queues", "mail")
+    client.lpush("queue:mail", "Orchid-job")
+    client.config_set("requirepass", "Tulip-42x")
+    (file := tmp_path / "password").write_text(password)
+    with closing(Monitor(server[0].pid, {"db": DatastoreConfig(password_file=str(file))})) as it:
+        results = it.replayed("Tulip", "Orchid")
+    if password == "Tulip-42x":
+        assert "redis.unsaved" in {it.check for it in results}
+    else:
+        assert [it.partition(":")[0] for it in results] == ["No access to db"] * 2
