@@ -1,6 +1,6 @@
 """Creates the collectors of all groups of checks for one machine."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from engine.checks.collector import Collector, ServiceTarget
@@ -18,8 +18,11 @@ from engine.checks.synthetic.collectors import (
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.read.sockets import SocketCollector
 from engine.checks.unmatched_settings import SettingsCollector
-from engine.integrations.haproxy.runtime import server_collectors
+from engine.core.integrations import ExtensionPoint
 from engine.topology.model import Connection
+
+COLLECTORS = ExtensionPoint[Callable[[Sequence[ServiceTarget]], Iterable[Collector]]]("collectors")
+"""Returns a technology's collectors for the services that run it now. It opens no connection."""
 
 
 def machine_collectors(
@@ -66,4 +69,5 @@ def machine_collectors(
     yield access_logs
     if config.datastore or config.expendable or config.traffic.access_log or tracked_files:
         yield SettingsCollector(config, tracked_files)
-    yield from server_collectors(services)
+    for collectors_of in COLLECTORS.all.values():
+        yield from collectors_of(services)

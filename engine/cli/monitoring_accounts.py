@@ -2,7 +2,6 @@
 
 import argparse
 import re
-import shlex
 from collections.abc import Container, Sequence
 from pathlib import Path
 
@@ -12,10 +11,10 @@ from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.accounts import (
     PLACEHOLDER,
     creation_statements,
-    redis_arguments,
     removal_statement,
     signal_statement,
 )
+from engine.checks.datastores.profile import profile_of
 from engine.checks.datastores.read.access import StoreAccess, StoreError, locate
 from engine.checks.datastores.read.accounts import (
     create_account,
@@ -93,7 +92,7 @@ def offer_monitoring_accounts(
 
 def _report_administrator_login(name: str, kind: StoreType, paths: DataPaths) -> None:
     """Print which login the checks of a database use if it has no monitoring account."""
-    if kind in (StoreType.POSTGRES, StoreType.MYSQL) and not load_account(paths.credentials, name):
+    if profile_of(kind).is_sql and not load_account(paths.credentials, name):
         _print(
             f"{name} has no monitoring account, so the checks read it as its administrator "
             f"if the local socket admits them. To use another user, see {GUIDE}."
@@ -136,8 +135,8 @@ def offer_accounts(
     """
     for target in targets:
         if target.name in wanted and (server := find_server(target, targets)):
-            if server.type is StoreType.PGBOUNCER:
-                continue  # Its users are in its configuration files.
+            if not creation_statements(server.type, PLACEHOLDER):
+                continue
             try:
                 config = DatastoreConfig()
                 access = locate(target.name, server.type, config, targets, paths.credentials)
@@ -147,20 +146,20 @@ def offer_accounts(
 
 
 def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: bool) -> None:
-    name, kind = access.service, access.type
+    name, kind, profile = access.service, access.type, access.profile
     stored = load_account(paths.credentials, name)
     script = account_file(paths.credentials, name, "setup")
     if stored and not login_error(access, access.account_logins()):
         script.unlink(missing_ok=True)
         _print(f"{name} already has the monitoring account {stored.user}")
         return
-    if kind is StoreType.REDIS and not login_error(access, access.administrator_logins()):
+    if profile.is_open_by_default and not login_error(access, access.administrator_logins()):
         return
     if is_replica(access):
         _print(f"{name} is a read-only replica, so no account can be created in it.")
         _report_administrator_login(name, kind, paths)
         return
-    prefix = "  rabbitmqctl " if kind is StoreType.RABBITMQ else "  "
+    prefix = f"  {profile.statement_tool} " if profile.statement_tool else "  "
     _print(
         f"To check {name} ({PRODUCT_NAMES[kind]}), these statements create a read-only account:",
         *(prefix + it for it in creation_statements(kind, PLACEHOLDER)),
@@ -188,13 +187,8 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
         )
         if resume := access.resume_command():
             _print("The checks do not try the account until you have then run:", f"  {resume}")
-        if kind is StoreType.REDIS:
-            _print(
-                "To keep the account after a restart, run ACL SAVE if the server has an ACL file, or "
-                "CONFIG REWRITE if it has a configuration file. If it has neither, as is common in "
-                "a container, add these arguments to the server's command:",
-                f"  {shlex.join(redis_arguments(account.password))}",
-            )
+        if advice := profile.persistence_advice(account.password):
+            _print(*advice)
         return
     script.unlink()
     access.rejected_logins.remove()
@@ -208,7 +202,7 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
 
 def _agrees_to_signals(access: StoreAccess, *, yes: bool, is_observed: bool) -> bool | None:
     """Ask whether the account of a SQL database may also end sessions. Return None if nobody is asked."""
-    if access.type not in (StoreType.POSTGRES, StoreType.MYSQL):
+    if not access.profile.is_sql:
         return None
     if yes and is_observed:
         _print(
@@ -221,14 +215,14 @@ def _agrees_to_signals(access: StoreAccess, *, yes: bool, is_observed: bool) -> 
         "can then cancel queries and end sessions, but still cannot read or change your data:",
         f"  {signal_statement(access.type)}",
     )
-    if access.type is StoreType.POSTGRES:
-        _print("A superuser's session is then ended with the local administrator's login.")
+    if access.profile.signal_note:
+        _print(access.profile.signal_note)
     return TerminalPrompter(take_defaults=yes).agreed("Grant that right too?", default=yes)
 
 
 def _removal_command(access: StoreAccess) -> str:
     store, statement = access.describe(), removal_statement(access.type)
-    if access.type in (StoreType.POSTGRES, StoreType.MYSQL):
+    if access.profile.is_sql:
         return store.sql(statement, statement)
     return store.command(*statement.split())
 

@@ -3,9 +3,11 @@
 import re
 from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
+from typing import NamedTuple
 
 import msgspec
 
+from engine.core.integrations import ExtensionPoint
 from engine.core.net.host_names import internal_host_label, is_address
 from engine.topology.model import Omission
 from engine.topology.proxy.model import VirtualHost
@@ -21,28 +23,35 @@ __all__ = [
     "ExposedAddress",
     "ExposureKind",
     "StartupSettings",
+    "StoreNames",
     "kind_of",
+    "may_hold_queues",
     "one_line",
     "pluralize",
     "service_kind",
 ]
 
-DATASTORE_PROGRAMS = {
-    "postgres": ("postgres", "postgresql", "postgis", "timescaledb", "pgbouncer"),
-    "redis": ("redis", "valkey", "keydb", "dragonfly"),
-    "": (
-        "mysql", "mysqld", "mariadb", "mariadbd", "mongo", "mongod", "mongodb", "kafka", "rabbitmq", "nats",
-        "elasticsearch", "opensearch", "cassandra", "etcd", "clickhouse", "memcached", "minio",
-        "zookeeper", "couchdb", "influxdb", "consul", "vault",
-    ),
-}  # fmt: skip
-"""Programs that store data, by manifest kind. The empty key lists those without a kind of their own.
 
-A pooler has the kind of the database whose protocol it speaks. The checks tell the two apart.
-"""
-_STORES_WITHOUT_HTTP = frozenset(
-    {"mysql", "mysqld", "mariadb", "mariadbd", "mongod", "mongodb", "cassandra", "memcached"}
+class StoreNames(NamedTuple):
+    """How a program that stores data is recognised by name."""
+
+    words: tuple[str, ...]
+    kind: str
+    """The ``kind`` of its services: ``http``, ``datastore`` if it serves no HTTP, or one of its own."""
+    has_queues: bool = False
+    """Whether it may hold jobs, so that idle workers wait for it."""
+
+
+STORE_NAMES = ExtensionPoint[StoreNames]("store_names")
+"""This is apart from ``store.py``, because the agents and the clients must not load collectors."""
+_OTHER_STORES = (
+    StoreNames(("mongod", "mongodb", "cassandra", "memcached"), "datastore"),
+    StoreNames(("kafka", "nats"), "http", has_queues=True),
+    StoreNames(("mongo", "elasticsearch", "opensearch", "etcd", "clickhouse", "minio"), "http"),
+    StoreNames(("zookeeper", "couchdb", "influxdb", "consul", "vault"), "http"),
 )
+"""The stores that have no integration."""
+_GENERAL_KINDS = ("http", "datastore")
 
 
 UNREACHABLE = (
@@ -358,21 +367,34 @@ class DiscoveredEntryPoint(msgspec.Struct, frozen=True):
 
 def kind_of(program: str) -> tuple[str, bool]:
     """Return the service type of ``program``, such as ``redis``, and whether it is a datastore."""
-    words = set(re.split(r"[^a-z]+", program.lower()))
-    if "exporter" in words:  # An exporter is named after its store, but serves HTTP.
-        return "http", False
-    for kind, programs in DATASTORE_PROGRAMS.items():
-        if words & set(programs):
-            return kind or "http", True
-    return "http", False
+    stores = _stores_named(program)
+    return next((it.kind for it in stores if it.kind not in _GENERAL_KINDS), "http"), bool(stores)
 
 
 def service_kind(program: str) -> str:
     """Return the ``kind`` of a service that runs ``program``, for the settings."""
-    kind, is_store = kind_of(program)
-    words = re.split(r"[^a-z]+", program.lower())
-    is_other_store = is_store and not _STORES_WITHOUT_HTTP.isdisjoint(words)
+    kind = kind_of(program)[0]
+    is_other_store = any(it.kind == "datastore" for it in _stores_named(program))
     return "datastore" if kind == "http" and is_other_store else kind
+
+
+def may_hold_queues(name: str, kind: str) -> bool:
+    """Check whether a stateful service may be a broker, by its kind or else by its name.
+
+    A store that serves HTTP and has an unknown name counts, because most brokers are of that kind.
+    """
+    own = [it for it in STORE_NAMES.all.values() if it.kind == kind and kind not in _GENERAL_KINDS]
+    stores = own or _stores_named(name)
+    return any(it.has_queues for it in stores) if stores else kind == "http"
+
+
+def _stores_named(program: str) -> list[StoreNames]:
+    words = set(re.split(r"[^a-z]+", program.lower()))
+    if "exporter" in words:  # An exporter is named after its store, but serves HTTP.
+        return []
+    return [
+        it for it in (*STORE_NAMES.all.values(), *_OTHER_STORES) if words.intersection(it.words)
+    ]
 
 
 def one_line(text: str) -> str:

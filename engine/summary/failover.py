@@ -2,12 +2,13 @@
 
 from collections.abc import Collection
 
+from engine.checks.datastores.replication import PRIMARY_LOST
+from engine.checks.integration_checks import INTEGRATION_CHECKS
 from engine.checks.model import MAX_FINDINGS, CheckReport
 from engine.checks.store_roles import primaries_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.integrations.postgres.standby import PRIMARY_LOST
 from engine.stream.findings import ShownFinding
 from engine.summary.findings import reported_finding
 from engine.summary.names import labelled_finding
@@ -33,7 +34,7 @@ def failover_findings(
     hosts |= {
         it.place
         for it in machine.manifest.service
-        if it.name == cause.service and it.kind == "postgres"
+        if it.name == cause.service and PRIMARY_LOST in (INTEGRATION_CHECKS.of(it.kind) or ())
     }
     return [
         labelled_finding(machine.manifest, it) for it in orphaned_replicas(blamed, hosts, reports)

@@ -1,10 +1,9 @@
 """Recognises restarts that cannot help, because of a full database or pool, or a lost primary. No I/O."""
 
-from engine.checks.datastores.connections import CONNECTIONS
+from engine.checks.datastores.connections import CONNECTIONS, POOL_EXHAUSTED
 from engine.checks.datastores.locks import BLOCKED
+from engine.checks.datastores.replication import PRIMARY_LOST
 from engine.core.types import Repair, RestartService
-from engine.integrations.pgbouncer.pools import POOL_EXHAUSTED
-from engine.integrations.postgres.standby import PRIMARY_LOST
 from engine.symptoms.call_graph import with_dependencies
 from engine.symptoms.logged_causes import find_cause_line
 from engine.telemetry.sliding_window import SlidingWindow

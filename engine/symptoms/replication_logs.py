@@ -2,8 +2,8 @@
 
 import re
 
+from engine.checks.datastores.replication import PRIMARY_LOST
 from engine.core.types import SignalId, SignalKind
-from engine.integrations.postgres.standby import PRIMARY_LOST
 from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.datastores.replication import REPLICATION
+from engine.checks.datastores.store import UNSAVED
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.host.disks import FULL
 from engine.checks.mapping.externals import UNRESPONSIVE
@@ -39,7 +40,6 @@ from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
-from engine.integrations.redis.findings import UNSAVED
 from engine.telemetry.network_results import NetworkResults
 from engine.telemetry.request_counts import RequestCounts, RequestStep
 from engine.topology.health import SiteHealth

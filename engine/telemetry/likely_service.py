@@ -11,6 +11,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.platforms.discovered import STORE_NAMES
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.unknown_services import UnknownService, UnknownServices
 
@@ -27,8 +28,6 @@ MIN_SUBSTRING_LENGTH = 4
 """Minimum length for a service name to match inside a longer word, as in ``checkoutservice``."""
 SHARED_PORTS = frozenset({0, 80, 443})
 """Ports that do not identify a service, because a proxy forwards its own public address."""
-_STORES = {"postgresql": "postgres", "postgres": "postgres", "redis": "redis", "valkey": "redis"}
-"""Maps ``db.system`` values to the manifest's service kinds."""
 _PARTS = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|\d+")
 
 
@@ -95,7 +94,9 @@ def _called(
 ) -> Iterator[str]:
     """Yield the service that an address, a name or a unique database type refers to, if any."""
     service = _service_at(text, names, pages)
-    stores = [it.name for it in manifest.service if it.kind == _STORES.get(text.lower())]
+    # A value of ``db.system`` identifies a service only if that store has a kind of its own.
+    kinds = [name for name, it in STORE_NAMES.all.items() if text.lower() in it.words]
+    stores = [it.name for it in manifest.service if it.kind in kinds]
     if service:
         yield service
     elif len(stores) == 1:

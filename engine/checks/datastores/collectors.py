@@ -1,6 +1,6 @@
 """Creates the collectors for the data stores among the monitored services."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from engine.checks.collector import (
@@ -12,23 +12,9 @@ from engine.checks.collector import (
 )
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.read.credentials import load_account
+from engine.checks.datastores.read.driver import DRIVERS, driver_of
 from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.integrations.mysql.read.collector import MysqlCollector
-from engine.integrations.pgbouncer.read.collector import PgbouncerCollector, Poolers
-from engine.integrations.postgres.read.collector import PostgresCollector
-from engine.integrations.rabbitmq.read.collector import RabbitmqCollector
-from engine.integrations.redis.read.collector import RedisCollector
-from engine.integrations.redis.read.queues import RedisQueueCollector
-
-_COLLECTORS: Mapping[
-    StoreType, Sequence[Callable[[str, DatastoreConfig, Path | None], Collector]]
-] = {
-    StoreType.PGBOUNCER: (PgbouncerCollector,),
-    StoreType.MYSQL: (MysqlCollector,),
-    StoreType.REDIS: (RedisCollector, RedisQueueCollector),
-    StoreType.RABBITMQ: (RabbitmqCollector,),
-}
 
 
 def datastore_collectors(
@@ -43,12 +29,8 @@ def datastore_collectors(
     """
     collectors: list[Collector] = []
     for name, kind in store_types(services, settings, credentials_dir).items():
-        config = settings.get(name, DatastoreConfig())
-        if kind is StoreType.POSTGRES:
-            poolers = Poolers(settings, credentials_dir)
-            collectors.append(PostgresCollector(name, config, credentials_dir, poolers))
-        elif kind:
-            collectors += [it(name, config, credentials_dir) for it in _COLLECTORS[kind]]
+        if kind:
+            collectors += driver_of(kind).collectors(name, settings, credentials_dir)
         elif name in settings:
             collectors.append(_UnknownStore(name))
     return collectors
@@ -78,16 +60,16 @@ def _store_type(
     if config.type:
         return config.type
     server = None if target.is_job else find_server(target, services)
-    if server and (server.type is not StoreType.PGBOUNCER or config.may_be_pooler):
+    if server and (not driver_of(server.type).pooler_of or config.may_be_pooler):
         return server.type
     if stored := load_account(credentials_dir, target.name):
         return stored.type
     # A running service without a server process only uses a store's image, as a backup job does.
     if config.address or not (target.pids or target.is_job):
         # A pooler has the kind of the database whose protocol it speaks.
-        is_pooler = config.may_be_pooler and StoreType.PGBOUNCER in target.name.lower()
-        if is_pooler and target.kind == StoreType.POSTGRES:
-            return StoreType.PGBOUNCER
+        for it in DRIVERS.all.values() if config.may_be_pooler else ():
+            if it.pooler_of == target.kind and it.type in target.name.lower():
+                return it.type
         return next((it for it in StoreType if it == target.kind), None)
     return None
 

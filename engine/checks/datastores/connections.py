@@ -52,6 +52,19 @@ CONNECTIONS = Check(
     cause="connections-used-up",
     follows=("database.blocked", "database.slow_queries"),
 )
+POOL_EXHAUSTED = Check(
+    id="pooler.exhausted",
+    title="A pool of PgBouncer is exhausted",
+    why="Requests wait for a database connection, and soon occupy all workers.",
+    condition="The finding is informational if all server connections of a pool are in use and a "
+    "client has waited 1 s. The finding is critical if a client has waited 5 s, or if clients "
+    "wait and none of the pool's connections has had a new request for 5 s.",
+    unit="clients",
+    permission="a user in `stats_users` of PgBouncer, or root on its host",
+    fault=FaultKind.USED_UP,
+    cause="connections-used-up",
+    follows=("database.blocked", "database.slow_queries", CONNECTIONS.id),
+)
 
 
 class ConnectionUsage(msgspec.Struct, frozen=True):

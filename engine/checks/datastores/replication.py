@@ -7,7 +7,7 @@ import msgspec
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
-from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
 from engine.core.types import FaultKind
 
@@ -50,6 +50,19 @@ ARCHIVING = Check(
     unit="failures",
     permission="the PostgreSQL role pg_monitor",
     fault=FaultKind.FAILED,
+)
+PRIMARY_LOST = Check(
+    id="postgres.primary_lost",
+    title="A replica cannot reach its primary",
+    why="The replica serves old data. If the primary is lost, a person must decide on a failover.",
+    condition="The finding is informational as soon as the primary accepts no connection from the "
+    "replica's host, and a warning after 1 minute. It has the command that promotes the replica, "
+    "and is added to the notifications of an incident about the primary or its host.",
+    unit="",
+    permission="the PostgreSQL role pg_monitor",
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.UNREACHABLE,
+    opens_incident=False,
 )
 
 

@@ -5,9 +5,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from engine.core.integrations import integrations
+
 
 class StoreType(StrEnum):
-    """A supported data store. MariaDB counts as MySQL, and Valkey as Redis."""
+    """A supported data store, by the name of its integration. MariaDB counts as MySQL, and Valkey as Redis."""
 
     POSTGRES = "postgres"
     MYSQL = "mysql"
@@ -16,20 +18,7 @@ class StoreType(StrEnum):
     PGBOUNCER = "pgbouncer"
 
 
-PRODUCT_NAMES = {
-    StoreType.POSTGRES: "PostgreSQL",
-    StoreType.MYSQL: "MySQL",
-    StoreType.REDIS: "Redis",
-    StoreType.RABBITMQ: "RabbitMQ",
-    StoreType.PGBOUNCER: "PgBouncer",
-}
-DEFAULT_PORTS = {
-    StoreType.POSTGRES: 5432,
-    StoreType.MYSQL: 3306,
-    StoreType.REDIS: 6379,
-    StoreType.RABBITMQ: 15672,
-    StoreType.PGBOUNCER: 6432,
-}
+PRODUCT_NAMES = {it: integrations()[it].title for it in StoreType}
 
 
 class DatastoreConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -13,6 +13,15 @@ SQL_PERMISSION = (
     "the role pg_monitor in PostgreSQL, or the privileges PROCESS and SELECT on "
     "performance_schema in MySQL"
 )
+UNSAVED = Check(
+    id="redis.unsaved",
+    title="A restart of Redis could lose data",
+    why="The approval of a restart warns of the loss, and a running Redis is not restarted automatically.",
+    condition="The finding is informational if a primary holds keys that have changed since its last "
+    "snapshot, and has no working append-only file.",
+    unit="changes",
+    permission="permission to run the Redis command INFO",
+)
 
 
 class Store(msgspec.Struct, frozen=True):

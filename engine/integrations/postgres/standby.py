@@ -6,32 +6,17 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from engine.checks.datastores.replication import MAX_LAG_MS, REPLICATION, SETTLE_MS
+from engine.checks.datastores.replication import MAX_LAG_MS, PRIMARY_LOST, REPLICATION, SETTLE_MS
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
 from engine.checks.debounce import Debouncer
-from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import duration
-from engine.core.types import FaultKind
 
 IN_USE_MS = 600_000
 """A replica serves applications if one has queried it within this time."""
 _MONITORING = re.compile(r"\bpg_|^SHOW\b|^SELECT \S+$|^;?$", re.IGNORECASE)
 """The statements of exporters and health checks, which read no application data."""
-
-PRIMARY_LOST = Check(
-    id="postgres.primary_lost",
-    title="A replica cannot reach its primary",
-    why="The replica serves old data. If the primary is lost, a person must decide on a failover.",
-    condition="The finding is informational as soon as the primary accepts no connection from the "
-    "replica's host, and a warning after 1 minute. It has the command that promotes the replica, "
-    "and is added to the notifications of an incident about the primary or its host.",
-    unit="",
-    permission="the PostgreSQL role pg_monitor",
-    role=CheckRole.SYMPTOM,
-    fault=FaultKind.UNREACHABLE,
-    opens_incident=False,
-)
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,26 +5,13 @@ from collections.abc import Sequence
 import msgspec
 
 from engine.checks.datastores.store import Store
-from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, size
-from engine.core.types import FaultKind
+from engine.integrations.rabbitmq.checks import ALARM
 
 HIGH_SHARE = 0.9
 SETTLE_MS = 10_000
 """A memory alarm that ends sooner is ordinary flow control."""
-
-ALARM = Check(
-    id="rabbitmq.alarm",
-    title="RabbitMQ blocks publishers because memory or disk space is low",
-    why="Every request that publishes a message hangs until the alarm ends.",
-    condition="The finding is critical if a RabbitMQ memory alarm or disk alarm lasts 10 s. The "
-    "finding is a warning if a RabbitMQ node uses 90 % of its memory limit, or has less "
-    "than twice the free disk space that it requires.",
-    unit="bytes",
-    permission="a RabbitMQ user with the monitoring tag",
-    fault=FaultKind.USED_UP,
-    follows=("disk.full",),
-)
 
 
 class BrokerNode(msgspec.Struct, frozen=True):

@@ -13,6 +13,7 @@ from engine.checks.datastores.fix_targets import (
     has_writes,
 )
 from engine.checks.datastores.locks import BLOCKED, waiters_by_root
+from engine.checks.datastores.pooling import is_stalled
 from engine.checks.datastores.read.access import StoreError
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.sessions import Session
@@ -21,7 +22,6 @@ from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import CloseIdleConnections, StopQuery
-from engine.integrations.pgbouncer.pools import is_stalled
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler

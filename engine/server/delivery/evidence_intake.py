@@ -16,6 +16,7 @@ from engine.core.codec import encode
 from engine.core.interfaces import Bus
 from engine.core.process.scheduler import next_tick
 from engine.core.types import AuthorId
+from engine.platforms.discovered import may_hold_queues
 from engine.server.delivery.evidence_recorder import (
     REQUEST_SUBJECT,
     SnapshotReceipt,
@@ -122,7 +123,7 @@ class EvidenceIntake:
             brokers = [
                 it.name
                 for it in self._council.manifest.service
-                if it.stateful and it.kind != "postgres"
+                if it.stateful and may_hold_queues(it.name, it.kind)
             ]
             if sentence := blocked_workers(snapshot, brokers):
                 self.blocked_workers.setdefault(snapshot.incident, sentence)

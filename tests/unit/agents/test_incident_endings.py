@@ -6,7 +6,7 @@ from engine.checks.model import FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.types import FaultKind, ServiceName
-from engine.integrations.redis.findings import MEMORY
+from engine.integrations.redis.checks import MEMORY
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents import test_ingress_suspects as ingress

@@ -7,7 +7,7 @@ from engine.checks.traffic.findings import LATENCY, ROUTE_ERRORS, SITE_ERRORS
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
-from engine.integrations.redis.findings import MEMORY
+from engine.integrations.redis.checks import MEMORY
 from engine.symptoms.finding_anomalies import finding_anomalies
 from engine.symptoms.traffic_suspects import traffic_suspects
 from tests.unit.agents.checked_site import CHECKS, ERRORS, REDIS, WEB, Site

@@ -2,8 +2,15 @@
 
 from msgspec.structs import replace
 
+from engine.checks.datastores.connections import POOL_EXHAUSTED
 from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.replication import REPLICATION
+from engine.checks.datastores.pooling import (
+    Pool,
+    PooledClient,
+    PoolHistory,
+    stalled_holder_findings,
+)
+from engine.checks.datastores.replication import PRIMARY_LOST, REPLICATION
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
@@ -11,14 +18,7 @@ from engine.checks.registry import CHECKS
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.tracking import ReportBuilder
 from engine.core.types import RestartService, SignalId, SignalKind, StopQuery
-from engine.integrations.pgbouncer.pools import (
-    POOL_EXHAUSTED,
-    Pool,
-    PooledClient,
-    PoolHistory,
-    stalled_holder_findings,
-)
-from engine.integrations.postgres.standby import PRIMARY_LOST, Standby, StandbyHistory
+from engine.integrations.postgres.standby import Standby, StandbyHistory
 from engine.symptoms.full_databases import restarts_full_database
 from engine.symptoms.replication_logs import logs_only_replication
 from engine.telemetry.log_redaction import redact_example

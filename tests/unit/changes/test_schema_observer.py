@@ -57,8 +57,8 @@ def test_postgres_shows_a_migration_only_when_it_commits_and_ignores_routine_wor
 
 def test_an_outage_makes_the_next_reading_due_sooner(monkeypatch):
     # Each reading seems to take 0.4 s, so one that finds nothing new is followed by 40 s of rest.
-    clock = SimpleNamespace(monotonic=count(step=0.4).__next__)
-    monkeypatch.setattr("engine.changes.read.schemas.time", clock)
+    clock = SimpleNamespace(monotonic_s=count(step=0.4).__next__)
+    monkeypatch.setattr("engine.changes.read.schemas.clock", clock)
     with postgres() as (process, port):
         observer, services = (
             SchemaObserver({}, None),

@@ -12,8 +12,14 @@ import msgspec
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.consent import SessionConsent
+from engine.checks.datastores.profile import (
+    Admission,
+    ClientTarget,
+    ServerProcess,
+    StoreProfile,
+    profile_of,
+)
 from engine.checks.datastores.read import processes
-from engine.checks.datastores.read.admission import admits_administrator
 from engine.checks.datastores.read.credentials import (
     StoredAccount,
     account_file,
@@ -22,33 +28,26 @@ from engine.checks.datastores.read.credentials import (
     load_account,
     setup_script,
 )
-from engine.checks.datastores.read.processes import ServerProcess
 from engine.checks.datastores.read.rejections import Attempt, RejectedLogins
 from engine.checks.datastores.settings import (
-    DEFAULT_PORTS,
     DatastoreConfig,
     StoreType,
     split_address,
 )
 from engine.checks.datastores.store import Store
 from engine.core.installation import COMMAND
-from engine.host import clock
+from engine.host import clock, identity
 from engine.host.effects import LoginTest
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, socket_inodes, without_root
 from engine.host.readings import reading
-from engine.integrations.postgres.read.image import image_superuser
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""
 CLIENT_NAME = "incident-commander"
 """The name under which the monitor's connections appear in a store."""
-CONSOLE = "pgbouncer"
-"""The database of PgBouncer's admin console, and the user as which its own Unix user logs in."""
 MAX_ENDPOINTS = 3
-_PEER_AUTHENTICATED = (StoreType.POSTGRES, StoreType.PGBOUNCER)
 _WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
-_RABBITMQ_OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 25672, 61613})
 
 ConnectionT = TypeVar("ConnectionT")
 
@@ -118,6 +117,11 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     """The time of the reading. By default it is that of the system."""
 
     @property
+    def profile(self) -> StoreProfile:
+        """The facts about this kind of store."""
+        return profile_of(self.type)
+
+    @property
     def port(self) -> int:
         """The store's TCP port, or 0 if it has none."""
         return next((it.port for it in self.endpoints if it.port), 0)
@@ -137,8 +141,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
                 return []
             user, password = stored.user, stored.password
         endpoints = self.endpoints
-        if self.type is StoreType.POSTGRES:
-            # Distributions allow only peer authentication on the Unix socket.
+        if self.profile.accounts_prefer_tcp:
             endpoints = tuple(sorted(endpoints, key=lambda it: bool(it.path)))
         return [Login(endpoint=it, user=user, password=password) for it in endpoints]
 
@@ -149,8 +152,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def rejected_logins(self) -> RejectedLogins:
         """The record of the passwords that this store has rejected."""
-        pid, is_mysql = self.server.pid if self.server else 0, self.type is StoreType.MYSQL
-        return RejectedLogins(self.credentials_dir, self._stored_name, pid, locks_accounts=is_mysql)
+        pid, locks = self.server.pid if self.server else 0, self.profile.locks_accounts
+        return RejectedLogins(self.credentials_dir, self._stored_name, pid, locks_accounts=locks)
 
     def _attempt(self, login: Login) -> Attempt:
         # A password is as wrong at the next TCP address.
@@ -200,21 +203,26 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         """
         if self.config.user or self.config.password_file or self.config.password_env:
             return []
-        if self.type is StoreType.REDIS:
+        if self.profile.is_open_by_default:
             return [Login(endpoint=it, is_administrator=True) for it in self.endpoints]
-        if self.type is StoreType.RABBITMQ or self.server is None:
+        if self.server is None or not (user := self.profile.administrator(self.server)):
             return []
-        user = "root" if self.type is StoreType.MYSQL else _postgres_superuser(self.server)
-        user = CONSOLE if self.type is StoreType.PGBOUNCER else user
         local = [it for it in self.endpoints if it.path][:1]
-        if not admits_administrator(
-            self.server, user, self.config.database, if_unknown=is_consented
-        ):
+        if not self._admits(self.server, user, if_unknown=is_consented):
             return []
         return [
             Login(endpoint=it, user=user, is_administrator=True, is_consented=is_consented)
             for it in local
         ]
+
+    def _admits(self, server: ServerProcess, user: str, *, if_unknown: bool) -> bool:
+        """Check, without a login, whether ``server`` would admit this process as ``user``."""
+        admission = self.profile.admission(server, user, self.config.database)
+        if admission is Admission.UNKNOWN:
+            return if_unknown
+        peers = (0, server.uid) if self.profile.identifies_owner else (0,)
+        is_peer = admission is Admission.PEER and identity.own_uid() in peers
+        return is_peer or admission is Admission.ANYBODY
 
     def connect(
         self,
@@ -269,7 +277,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         Raises:
             StoreError: The connection failed.
         """
-        is_peer = login.is_administrator and self.type in _PEER_AUTHENTICATED
+        is_peer = login.is_administrator and self.profile.identifies_owner
         test = LoginTest.CONSENTED if login.is_consented else LoginTest.ACCOUNT
         if login.is_administrator and not login.is_consented:
             test = LoginTest.PEER if login.user else LoginTest.ANONYMOUS
@@ -315,8 +323,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
 
     def _how_to_create(self) -> str:
         table = f"[checks.datastore.{self._stored_name}]"
-        if self.type is StoreType.PGBOUNCER:
-            return f"Set user and password_file in {table} to a user in PgBouncer's stats_users."
+        if self.profile.access_hint:
+            return f"Set user and password_file in {table} to {self.profile.access_hint}."
         if self.config.user or self.config.address:
             return f"Check user and password_file in {table}, and the account's privileges."
         if script := setup_script(self.credentials_dir, self._stored_name):
@@ -328,45 +336,17 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
 
     def describe(self) -> Store:
         """Return a ``Store`` that describes this data store, including the command that starts its client."""
-        server = self.server
-        program = {
-            StoreType.POSTGRES: "psql",
-            StoreType.MYSQL: "mariadb" if server and server.program == "mariadbd" else "mysql",
-            StoreType.REDIS: "valkey-cli" if server and "valkey" in server.program else "redis-cli",
-            StoreType.RABBITMQ: "rabbitmqctl",
-            StoreType.PGBOUNCER: "psql",
-        }[self.type]
-        words = [program, *self._client_options()]
+        server, first = self.server, next(iter(self.endpoints), Endpoint())
+        target = ClientTarget(self.config, server, first.host, self.port, without_root(first.path))
+        words = self.profile.client(target)
         if server and not self.config.address:
-            owner = processes.user_name(server) if self.type in _PEER_AUTHENTICATED else ""
+            owner = processes.user_name(server) if self.profile.identifies_owner else ""
             user = ("-u", owner) if owner else ()
             if server.container:
                 words[:0] = ("docker", "exec", "-i", *user, server.container[:12])
-            elif self.type is not StoreType.REDIS:
+            elif not self.profile.is_open_by_default:
                 words[:0] = ("sudo", *user)
         return Store(self.service, self.type, tuple(words))
-
-    def _client_options(self) -> list[str]:
-        if self.type is StoreType.RABBITMQ:
-            return []
-        if self.type is StoreType.PGBOUNCER:
-            first = self.endpoints[0]
-            host = first.host or without_root(str(Path(first.path).parent))
-            port = str(self.port or Path(first.path).suffix[1:])
-            return ["-h", host, "-p", port, "-U", self.config.user or CONSOLE, CONSOLE]
-        options: list[str] = []
-        if self.config.address and (host := self.endpoints[0].host):
-            options += ("-h", host)
-        if self.port not in (0, DEFAULT_PORTS[self.type]):
-            options += ("-P" if self.type is StoreType.MYSQL else "-p", str(self.port))
-        if self.type is StoreType.POSTGRES:
-            if self.config.address and self.config.user:
-                options += ("-U", self.config.user, "-d", self.config.database)
-            elif self.server and (name := image_superuser(self.server)):
-                options += ("-U", name, "-d", self.config.database)
-        elif self.type is StoreType.MYSQL and self.config.address and self.config.user:
-            options += ("-u", self.config.user, "-p")
-        return options
 
 
 def locate(
@@ -384,23 +364,21 @@ def locate(
     """
     target = next((it for it in services if it.name == service), ServiceTarget(name=service))
     server = processes.find_server(target, services)
-    if server is not None and server.type is StoreType.PGBOUNCER and kind is not server.type:
+    if server is not None and profile_of(server.type).pooler_of and kind is not server.type:
         server = None  # The database is behind this process.
     endpoints: list[Endpoint] = []
+    api_hint = profile_of(kind).api_hint
     if config.address:
         endpoints = [_configured_endpoint(config.address, kind)]
     elif server is not None:
         endpoints = _listening_endpoints(server)
     elif not target.pids and (url := re.fullmatch(r"tcp://([^/@]+:\d+)/?", target.health_url)):
-        endpoints = [_configured_endpoint(url[1], kind)] * (kind is not StoreType.RABBITMQ)
+        endpoints = [] if api_hint else [_configured_endpoint(url[1], kind)]
     if not endpoints:
         if server is None:
             problem = f"{service} has no running server process. If it runs on another host"
-        elif kind is StoreType.RABBITMQ:
-            problem = (
-                f"{service} has no management API. Run `rabbitmq-plugins enable "
-                "rabbitmq_management`. If the plugin is enabled"
-            )
+        elif api_hint:
+            problem = f"{service} {api_hint}"
         else:
             problem = f"{service} does not accept connections yet. If it has started"
         raise CheckUnavailableError(f"{problem}, set address in [checks.datastore.{service}].")
@@ -420,28 +398,23 @@ def _configured_endpoint(address: str, kind: StoreType) -> Endpoint:
     if address.startswith("/"):
         return Endpoint(path=address)
     host, port = split_address(address)
-    return Endpoint(host=host, port=port or DEFAULT_PORTS[kind])
+    return Endpoint(host=host, port=port or profile_of(kind).default_port)
 
 
 def _listening_endpoints(server: ServerProcess) -> list[Endpoint]:
-    listeners = processes.tcp_listeners(server)
-    paths = processes.unix_listeners(server)
-    if server.type is StoreType.RABBITMQ:
-        listeners, paths = [it for it in listeners if it[1] not in _RABBITMQ_OTHER_PORTS], []
+    profile = profile_of(server.type)
+    listeners = [it for it in processes.tcp_listeners(server) if profile.is_main_address("", it[1])]
+    paths = [it for it in processes.unix_listeners(server) if profile.is_main_address(it, 0)]
     # The cluster bus of Redis and the X protocol of MySQL are on higher ports than the main one.
-    listeners.sort(key=lambda it: (it[1] != DEFAULT_PORTS[server.type], it[1]))
+    listeners.sort(key=lambda it: (it[1] != profile.default_port, it[1]))
     if not socket_inodes(server.pid) and len({port for _, port in listeners}) > 1:
         # The listeners were selected by user, so another port may belong to another server.
         is_host = network_of(server.pid) == network_of("self")
-        listeners = [it for it in listeners if not is_host or it[1] == DEFAULT_PORTS[server.type]]
-    endpoints = [Endpoint(path=it) for it in paths if "mysqlx" not in Path(it).name][:1]
+        listeners = [it for it in listeners if not is_host or it[1] == profile.default_port]
+    endpoints = [Endpoint(path=it) for it in paths[:1]]
     endpoints += [
         Endpoint(host=_WILDCARDS.get(host, host), port=port, network_pid=server.pid)
         for host, port in listeners
         if port == listeners[0][1]
     ]
     return endpoints[:MAX_ENDPOINTS]
-
-
-def _postgres_superuser(server: ServerProcess) -> str:
-    return image_superuser(server) or processes.user_name(server) or "postgres"

@@ -7,9 +7,8 @@ from functools import cached_property
 import msgspec
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.processes import ServerProcess
+from engine.checks.datastores.profile import ServerProcess, profile_of
 from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import StoreType
 from engine.host.processes import (
     local_addresses,
     network_of,
@@ -97,7 +96,7 @@ class ClientDirectory:
     @cached_property
     def _by_backend(self) -> dict[int, str]:
         """The service at the other end of each PostgreSQL backend's Unix socket, by session id."""
-        if self._server is None or self._server.type is not StoreType.POSTGRES:
+        if self._server is None or not profile_of(self._server.type).forks_sessions:
             return {}
         try:
             peers = unix_peers(self._server.pid)

@@ -2,14 +2,13 @@
 
 from collections.abc import Sequence
 
-import msgspec
-
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.profile import PROFILES, ServerProcess
 from engine.core.procfs.tcp import TcpState
 from engine.host import files
 from engine.host.processes import (
     MAX_PROC_BYTES,
+    name_of,
     path_in_root,
     proc_text,
     process_tree,
@@ -23,28 +22,7 @@ MAX_TCP_ROWS = 28_000
 MAX_WRAPPERS = 3
 """How deep a server may be below the service's main process, as in init, shell, mysqld_safe, mysqld."""
 
-_PROGRAMS = {
-    "postgres": StoreType.POSTGRES,
-    "postmaster": StoreType.POSTGRES,
-    "pgbouncer": StoreType.PGBOUNCER,
-    "mysqld": StoreType.MYSQL,
-    "mariadbd": StoreType.MYSQL,
-    "redis-server": StoreType.REDIS,
-    "valkey-server": StoreType.REDIS,
-    "keydb-server": StoreType.REDIS,
-}
 _ACCEPTS_CONNECTIONS = "00010000"
-
-
-class ServerProcess(msgspec.Struct, frozen=True):
-    """The main process of a store."""
-
-    type: StoreType
-    pid: int
-    program: str
-    uid: int
-    gid: int
-    container: str = ""
 
 
 def find_server(service: ServiceTarget, others: Sequence[ServiceTarget]) -> ServerProcess | None:
@@ -52,13 +30,11 @@ def find_server(service: ServiceTarget, others: Sequence[ServiceTarget]) -> Serv
     foreign = {pid for it in others if it.name != service.name for pid in it.pids}
     for index, main in enumerate(service.pids):
         for pid in process_tree(main, MAX_WRAPPERS, foreign):
-            program = proc_text(pid, "comm").strip()
-            kind = _PROGRAMS.get(program)
-            if program.startswith("beam") and "\0rabbit\0" in proc_text(pid, "cmdline"):
-                kind = StoreType.RABBITMQ
-            if kind is None or (
-                kind is StoreType.REDIS and "[sentinel]" in proc_text(pid, "cmdline")
-            ):
+            program = name_of(pid)
+            kind = next(
+                (it.type for it in PROFILES.all.values() if it.is_server(program, pid)), None
+            )
+            if kind is None:
                 continue
             if (uids := status_numbers(pid, "Uid")) and (gids := status_numbers(pid, "Gid")):
                 container = "".join(service.containers[index : index + 1])

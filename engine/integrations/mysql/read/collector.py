@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.accounts import ACCOUNT_NAME, rds_signal_statement, signal_statement
+from engine.checks.datastores.accounts import ACCOUNT_NAME, signal_statement
 from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, KeyRange
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
@@ -33,6 +33,7 @@ from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals, verb_of
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.integrations.mysql.locks import MetadataLock, metadata_blockers, with_held_locks
+from engine.integrations.mysql.rds import rds_signal_statement
 from engine.integrations.mysql.read import signals as mysql_signals
 from engine.integrations.mysql.read.connection import MysqlConnection, Row
 

@@ -4,11 +4,19 @@ from collections import defaultdict
 from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
+from engine.checks.datastores.connections import POOL_EXHAUSTED
+from engine.checks.datastores.pooling import (
+    Pool,
+    PooledClient,
+    PoolerReading,
+    PoolerSource,
+    PoolHistory,
+    pool_findings,
+)
 from engine.checks.datastores.read.access import (
-    CONSOLE,
     AccessDeniedError,
     Login,
     StoreAccess,
@@ -19,15 +27,10 @@ from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.read.processes import find_server
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.store_roles import Role, StoreRole
-from engine.integrations.pgbouncer.pools import (
-    POOL_EXHAUSTED,
-    Pool,
-    PooledClient,
-    PoolHistory,
-    pool_findings,
-)
 from engine.integrations.postgres.read.connection import PostgresConnection
 
+CONSOLE = "pgbouncer"
+"""The database of the admin console, and the user as which PgBouncer's own Unix user logs in."""
 _Row = dict[str, Any]
 _REJECTIONS = ("not allowed", "authentication failed", "no such user", "login rejected")
 """PgBouncer uses one error code for everything, so only the message shows a rejected login."""
@@ -169,16 +172,7 @@ def _request_time(row: _Row) -> datetime:
     return datetime.fromisoformat(row["request_time"][:19])
 
 
-class PoolerReading(NamedTuple):
-    """What the poolers on this machine show."""
-
-    pools: tuple[Pool, ...] = ()
-    exhausted: tuple[Pool, ...] = ()
-    unreadable: tuple[str, ...] = ()
-    """The poolers whose console cannot be read."""
-
-
-class Poolers:
+class Poolers(PoolerSource):
     """A database collector's own connections to the poolers, so that both readings show one moment."""
 
     def __init__(

@@ -14,6 +14,14 @@ from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight
+from engine.checks.datastores.pooling import (
+    PoolerReading,
+    PoolerSource,
+    is_stalled,
+    stalled_holder_findings,
+    unread_pool_findings,
+    with_real_clients,
+)
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
     TIMEOUT_S,
@@ -25,10 +33,12 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.base import PacedReading
 from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.driver import poolers_of
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
 from engine.checks.datastores.replication import (
     ARCHIVING,
+    PRIMARY_LOST,
     REPLICATION,
     SLOT,
     ReplicationLink,
@@ -42,17 +52,10 @@ from engine.checks.store_roles import Role, StoreRole
 from engine.checks.wording import listed
 from engine.host import clock
 from engine.host.processes import proc_text
-from engine.integrations.pgbouncer.pools import (
-    is_stalled,
-    stalled_holder_findings,
-    unread_pool_findings,
-    with_real_clients,
-)
-from engine.integrations.pgbouncer.read.collector import PoolerReading, Poolers
 from engine.integrations.postgres.read import signals as postgres_signals
 from engine.integrations.postgres.read.connection import PostgresConnection
 from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
-from engine.integrations.postgres.standby import PRIMARY_LOST, StandbyHistory
+from engine.integrations.postgres.standby import StandbyHistory
 
 MAX_WAITERS = 200
 """Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""
@@ -174,10 +177,10 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         service: str,
         config: DatastoreConfig,
         credentials_dir: Path | None,
-        poolers: Poolers | None = None,
+        poolers: PoolerSource | None = None,
     ) -> None:
         super().__init__(service, config, credentials_dir)
-        self._poolers = poolers or Poolers({}, credentials_dir)
+        self._poolers = poolers or poolers_of(self.type, {}, credentials_dir)
         self._standby = StandbyHistory()
         self._cluster = PacedReading("", 900_000, 900_000)
         self._administrator = PacedReading(False, 900_000, 900_000)

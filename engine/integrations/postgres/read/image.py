@@ -6,7 +6,7 @@ from functools import lru_cache
 
 import msgspec
 
-from engine.checks.datastores.read.processes import ServerProcess
+from engine.checks.datastores.profile import ServerProcess
 from engine.host import files
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST

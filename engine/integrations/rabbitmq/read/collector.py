@@ -23,7 +23,8 @@ from engine.checks.datastores.read.worker_activity import WorkerActivity
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.debounce import Debouncer
 from engine.host.readings import reading
-from engine.integrations.rabbitmq.findings import ALARM, SETTLE_MS, BrokerNode, alarm_findings
+from engine.integrations.rabbitmq.checks import ALARM
+from engine.integrations.rabbitmq.findings import SETTLE_MS, BrokerNode, alarm_findings
 
 MAX_RESPONSE_BYTES = 4 << 20
 """Enough for about 8,000 consumers."""

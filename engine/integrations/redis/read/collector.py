@@ -10,9 +10,9 @@ from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.integrations.redis.checks import SLOW_COMMANDS
 from engine.integrations.redis.findings import (
     REDIS_CHECKS,
-    SLOW_COMMANDS,
     RedisHistory,
     RedisInfo,
     RedisReading,

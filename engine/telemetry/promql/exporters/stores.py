@@ -1,4 +1,4 @@
-"""The checks that postgres_exporter, mysqld_exporter and redis_exporter feed. No I/O."""
+"""The base of the checks that the exporters of data stores feed. No I/O."""
 
 from abc import abstractmethod
 from collections import defaultdict
@@ -15,8 +15,7 @@ from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.services import SERVICE_DOWN
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import counted, duration
-from engine.integrations.redis import findings as redis
-from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
+from engine.core.integrations import ExtensionPoint
 from engine.telemetry.promql.answers import Sample
 from engine.telemetry.promql.exporters.base import (
     ExporterChecks,
@@ -30,16 +29,14 @@ DOWN_MS = 20_000
 """How long an exporter must fail to reach its store. One failed scrape shows no outage."""
 MAX_SERVERS = 1_000
 """Maximum number of servers with a history. An exporter in a pod gets a new address at each start."""
-_CLIENTS = {StoreType.POSTGRES: "psql", StoreType.MYSQL: "mysql", StoreType.REDIS: "redis-cli"}
 
 
-class _ServerHistory:
+class ServerHistory:
     """The earlier readings of one server."""
 
     def __init__(self) -> None:
         self.connections = ConnectionHistory()
         self.writes = WriteHistory()
-        self.redis = RedisHistory()
         self.lasting = LastingFindings(locks.PILE_UP_MS, replication.SETTLE_MS)
         self.outage = LastingFindings(DOWN_MS, DOWN_MS)
         self.was_crowded = False
@@ -50,11 +47,13 @@ class StoreChecks(ExporterChecks):
     """The checks of one type of data store. The first anchor shows whether the store responds."""
 
     type: ClassVar[StoreType]
+    client: ClassVar[str]
+    """The program with which an administrator queries the store."""
     connection_metrics: ClassVar[tuple[str, ...]]
 
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)
-        self._histories = defaultdict[str, _ServerHistory](_ServerHistory)
+        self._histories = defaultdict[str, ServerHistory](ServerHistory)
         self.responding = frozenset[str]()
         """The stores whose exporter had read them at the last evaluation."""
 
@@ -85,7 +84,7 @@ class StoreChecks(ExporterChecks):
             if not namer.is_monitored(names[key]) or "up" not in reading.values:
                 continue
             store, history = (
-                Store(names[key], self.type, (_CLIENTS[self.type],)),
+                Store(names[key], self.type, (self.client,)),
                 self._histories[key],
             )
             is_up, values = reading.values["up"] > 0, reading.values
@@ -98,7 +97,7 @@ class StoreChecks(ExporterChecks):
                 found += self._findings(store, reading, history, now_ms)
         return found
 
-    def _outage(self, store: Store, instance: str, history: _ServerHistory) -> CheckFinding:
+    def _outage(self, store: Store, instance: str, history: ServerHistory) -> CheckFinding:
         if history.was_crowded:
             return connections.refusal_finding(store)
         # An exporter that has never connected may only have a wrong password.
@@ -112,18 +111,18 @@ class StoreChecks(ExporterChecks):
 
     @abstractmethod
     def _findings(
-        self, store: Store, reading: ObjectReading, history: _ServerHistory, now_ms: int
+        self, store: Store, reading: ObjectReading, history: ServerHistory, now_ms: int
     ) -> Iterator[CheckFinding]:
         """Yield the findings of a server that responds."""
 
 
-class _SqlChecks(StoreChecks):
+class SqlChecks(StoreChecks):
     """The checks that PostgreSQL and MySQL share."""
 
     read_only_setting: ClassVar[str]
 
     def _findings(
-        self, store: Store, reading: ObjectReading, history: _ServerHistory, now_ms: int
+        self, store: Store, reading: ObjectReading, history: ServerHistory, now_ms: int
     ) -> Iterator[CheckFinding]:
         values = reading.values
         limit = int(values.get("limit", 0) - values.get("reserved", 0))
@@ -175,7 +174,7 @@ def _session_findings(store: Store, values: Mapping[str, float]) -> Iterator[Che
         )
 
 
-_SQL_CHECKS = (
+SQL_CHECKS = (
     SERVICE_DOWN,
     connections.CONNECTIONS,
     READ_ONLY,
@@ -184,151 +183,16 @@ _SQL_CHECKS = (
 )
 
 
-class PostgresChecks(_SqlChecks):
-    """The checks of PostgreSQL."""
-
-    name = "postgres_exporter"
-    type = StoreType.POSTGRES
-    anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
-    checks = (*_SQL_CHECKS, sessions.LONG_TRANSACTION, replication.SLOT, counters.WRAPAROUND)
-    connection_metrics = ("pg_stat_database_numbackends", "pg_stat_activity_count")
-    read_only_setting = "default_transaction_read_only"
-
-    def signals(self) -> dict[str, str]:
-        """Return the signals of all servers."""
-        by, by_slot = self.server_labels(), self.server_labels("slot_name")
-        age = "pg_stat_activity_max_tx_duration"
-        retained = self._last(
-            by_slot, "pg_replication_slots_pg_wal_lsn_diff", "pg_replication_slots_pg_xlog_location_diff"
-        )  # fmt: skip
-        unused = formula(
-            "{} and {} == 0", retained, self._last(by_slot, "pg_replication_slots_active")
-        )
-        oldest = self._last(
-            self.server_labels("datname"), "pg_database_wraparound_age_datfrozenxid_seconds"
-        )
-        return {
-            "up": self.up(),
-            "used": self.connections(),
-            "limit": self._last(by, "pg_settings_max_connections"),
-            "reserved": self._last(by, "pg_settings_superuser_reserved_connections"),
-            "read_only": _nonzero(self._last(by, "pg_settings_default_transaction_read_only")),
-            "replica": _nonzero(self._last(by, "pg_replication_is_replica")),
-            "lag": _nonzero(self._last(by, "pg_replication_lag_seconds", "pg_replication_lag")),
-            "waiting": _nonzero(
-                self._last(by, self.anchors[1], where='wait_event_type="Lock"', combine="sum")
-            ),
-            "idle_s": _nonzero(self._last(by, age, where='state=~"idle in transaction.*"')),
-            "open_s": self._last(by, age),
-            "slot": formula("topk by {} (1, {})", by, unused),
-            "age": formula("topk by {} (1, {} >= {})", by, oldest, str(counters.WARNING_AGE)),
-        }
-
-
-class MysqlChecks(_SqlChecks):
-    """The checks of MySQL and MariaDB."""
-
-    name = "mysqld_exporter"
-    type = StoreType.MYSQL
-    anchors = ("mysql_up",)
-    checks = _SQL_CHECKS
-    connection_metrics = ("mysql_global_status_threads_connected",)
-    read_only_setting = "read_only"
-
-    def signals(self) -> dict[str, str]:
-        """Return the signals of all servers. MySQL 8.4 has "replica" and "source" in its names."""
-        by, status = self.server_labels(), "mysql_slave_status"
-        io, sql = (
-            self._last(by, f"{status}_slave_{it}_running", f"{status}_replica_{it}_running")
-            for it in ("io", "sql")
-        )
-        behind = (f"{status}_seconds_behind_master", f"{status}_seconds_behind_source")
-        errors = "mysql_global_status_connection_errors_total"
-        return {
-            "up": self.up(),
-            "used": self.connections(),
-            "limit": self._last(by, "mysql_global_variables_max_connections"),
-            "refused": self._last(by, errors, where='error="max_connections"'),
-            "read_only": _nonzero(self._last(by, "mysql_global_variables_read_only")),
-            "replica": formula("{} + 1", sql),
-            "stopped": formula("{} + {} < bool 2", io, sql),
-            "lag": _nonzero(self._last(by, *behind)),
-            "waiting": _nonzero(
-                self._last(by, "mysql_global_status_innodb_row_lock_current_waits")
-            ),
-        }
-
-
-class RedisChecks(StoreChecks):
-    """The checks of Redis and Valkey."""
-
-    name = "redis_exporter"
-    type = StoreType.REDIS
-    anchors = ("redis_up",)
-    checks = (
-        SERVICE_DOWN, connections.CONNECTIONS, READ_ONLY, replication.REPLICATION, redis.MEMORY,
-        redis.EVICTIONS, redis.SAVES,
-    )  # fmt: skip
-    connection_metrics = ("redis_connected_clients",)
-
-    def signals(self) -> dict[str, str]:
-        """Return the signals of all servers."""
-        by = self.server_labels()
-        errors = {
-            it: self._last(by, "redis_errors_total", where=f'err="{it}"')
-            for it in ("OOM", "READONLY")
-        }
-        # Each change of a setting starts a new series, and only the newest one counts.
-        info = formula(
-            "max by {} ({})",
-            self.server_labels("role", "maxmemory_policy"),
-            self.fleet.inventory.first("redis_instance_info"),
-        )
-        return errors | {
-            "up": self.up(),
-            "used": self.connections(),
-            "limit": self._last(by, "redis_max_clients", "redis_config_maxclients"),
-            "info": info,
-            "memory": self._last(by, "redis_memory_used_bytes"),
-            "maxmemory": self._last(by, "redis_memory_max_bytes", "redis_config_maxmemory"),
-            "not_counted": _nonzero(self._last(by, "redis_mem_not_counted_for_eviction_bytes")),
-            "keys": self._last(by, "redis_db_keys", combine="sum"),
-            "expires": self._last(by, "redis_db_keys_expiring", combine="sum"),
-            "evicted": self._last(by, "redis_evicted_keys_total"),
-            "rdb_failed": formula("{} == 0", self._last(by, "redis_rdb_last_bgsave_status")),
-            "aof_failed": formula("{} == 0", self._last(by, "redis_aof_last_write_status")),
-            "link_down": formula("{} == 0", self._last(by, "redis_master_link_up")),
-            "misconf": _nonzero(self._rate(by, "redis_errors_total", where='err="MISCONF"')),
-        }
-
-    def _findings(
-        self, store: Store, reading: ObjectReading, history: _ServerHistory, now_ms: int
-    ) -> Iterator[CheckFinding]:
-        values = defaultdict(int, {name: int(it) for name, it in reading.values.items()})
-        # Older exporters do not report the policy, but a full server that may evict has done so.
-        is_stuck = values["memory"] >= values["maxmemory"] and not values["evicted"]
-        policy = reading.labels.get("maxmemory_policy") or ("noeviction" if is_stuck else "unknown")
-        keys = values["keys"] if "keys" in reading.values else 1
-        expires = values["expires"] if "expires" in reading.values else keys
-        fields = {
-            "role": reading.labels.get("role", "master"),
-            "maxmemory_policy": policy,
-            "maxmemory": values["maxmemory"],
-            "used_memory": values["memory"],
-            "mem_not_counted_for_evict": values["not_counted"],
-            "maxclients": values["limit"],
-            "connected_clients": values["used"],
-            "evicted_keys": values["evicted"],
-            "db0": f"keys={keys},expires={expires}",
-            "errorstat_OOM": f"count={values['OOM']}",
-            "errorstat_READONLY": f"count={values['READONLY']}",
-            "rdb_last_bgsave_status": "err" if "rdb_failed" in values else "ok",
-            "aof_last_write_status": "err" if "aof_failed" in values else "ok",
-            "master_link_status": "down" if "link_down" in values else "up",
-        }
-        info = RedisInfo({name: str(it) for name, it in fields.items()})
-        yield from history.redis.findings(store, RedisReading(info, "misconf" in values), now_ms)
-
-
-def _nonzero(promql: str) -> str:
+def nonzero(promql: str) -> str:
+    """Return the PromQL for those series of an expression that are above 0."""
     return formula("{} > 0", promql)
+
+
+STORE_EXPORTERS = ExtensionPoint[type[StoreChecks]]("store_exporter")
+
+
+def __getattr__(name: str) -> type[StoreChecks]:
+    """Return the class of an integration under the name that it had in this module."""
+    if name.endswith("Checks") and (found := STORE_EXPORTERS.of(name[:-6].lower())):
+        return found
+    raise AttributeError(name)

@@ -11,9 +11,11 @@ import pymysql
 import pytest
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.admission import Admission, mariadb_admission, postgres_admission
+from engine.checks.datastores.profile import Admission
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from engine.integrations.mysql.admission import mariadb_admission
+from engine.integrations.postgres.admission import postgres_admission
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 
 PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""

@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.accounts import rds_signal_statement
 from engine.checks.datastores.read.access import StoreError, locate
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.integrations.mysql.rds import rds_signal_statement
 from engine.integrations.mysql.read import signals as mysql_signals
 from engine.integrations.mysql.read.collector import read_sessions
 from engine.integrations.mysql.read.connection import MysqlConnection

@@ -10,12 +10,12 @@ import pg8000.native
 import pytest
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores import fix_targets, locks
+from engine.checks.datastores import fix_targets, locks, pooling
 from engine.checks.datastores.collectors import datastore_collectors, store_types
+from engine.checks.datastores.connections import POOL_EXHAUSTED
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.model import FindingSeverity
 from engine.core.types import ObjectRef, StopQuery
-from engine.integrations.pgbouncer import pools
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions import databases
 from tests.unit.checks.datastores.fixing import Fixer
@@ -89,7 +89,7 @@ def pgbouncer(server, limit="default_pool_size = 3"):
 @pytest.fixture
 def pooler(server, monkeypatch):
     for name in ("WAIT_MS", "STALLED_MS"):
-        monkeypatch.setattr(pools, name, 200)
+        monkeypatch.setattr(pooling, name, 200)
     for module in (fix_targets, databases):
         monkeypatch.setattr(module, "MIN_RUNNING_MS", 200)
     with pgbouncer(server) as pooler:
@@ -137,7 +137,7 @@ def test_an_exhausted_pool_names_the_client_that_holds_it(server, pooler, settin
     "limit", ["max_user_connections = 2", "[users]\napp = max_user_connections=2"]
 )
 def test_waiting_clients_count_whatever_the_limit(server, monkeypatch, limit, database):
-    monkeypatch.setattr(pools, "WAIT_MS", 200)
+    monkeypatch.setattr(pooling, "WAIT_MS", 200)
     with pgbouncer(server, limit) as pooler, pooler.monitor(server, {}) as monitor:
         pooler.run("web", "SELECT 1", database)
         for _ in range(2):
@@ -175,7 +175,7 @@ def test_a_blocker_is_named_by_the_client_behind_the_pooler(server, pooler, monk
         assert monitor.find("datastore.connections") is None
     assert "(price-import on 127.0.0.1, LOCK" in blocked.summary
     assert blocked.affected == ("pool",)
-    assert blocked.check in pools.POOL_EXHAUSTED.follows
+    assert blocked.check in POOL_EXHAUSTED.follows
 
 
 def test_without_the_console_the_database_reports_what_it_shows(server, pooler):

@@ -2,16 +2,17 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 import msgspec
 
-from engine.checks.datastores.connections import CONNECTIONS
+from engine.checks.collector import CheckContext
+from engine.checks.datastores.connections import CONNECTIONS, POOL_EXHAUSTED
 from engine.checks.datastores.fix_targets import SignalRight, stalled_target
 from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import Store
-from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
-from engine.core.types import FaultKind
 
 NOTABLE_WAIT_MS = 1_000
 WAIT_MS = 5_000
@@ -22,20 +23,6 @@ MAX_SUGGESTED = 4
 """Ending this many sessions makes room in a pool, and the statement fits in a notification."""
 RETRY_GAP_MS = 30_000
 """Clients give up and try again, so a pool that is still stalled stays exhausted for this long."""
-
-POOL_EXHAUSTED = Check(
-    id="pooler.exhausted",
-    title="A pool of PgBouncer is exhausted",
-    why="Requests wait for a database connection, and soon occupy all workers.",
-    condition="The finding is informational if all server connections of a pool are in use and a "
-    "client has waited 1 s. The finding is critical if a client has waited 5 s, or if clients "
-    "wait and none of the pool's connections has had a new request for 5 s.",
-    unit="clients",
-    permission="a user in `stats_users` of PgBouncer, or root on its host",
-    fault=FaultKind.USED_UP,
-    cause="connections-used-up",
-    follows=("database.blocked", "database.slow_queries", CONNECTIONS.id),
-)
 
 
 class PooledClient(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,6 +68,26 @@ class Pool(msgspec.Struct, frozen=True, kw_only=True):
             f"The pool {self.name} of {self.pooler} is exhausted, with "
             f"{waits if self.waiting else 'clients waiting a moment ago'}."
         )
+
+
+class PoolerReading(NamedTuple):
+    """What the poolers on this machine show."""
+
+    pools: tuple[Pool, ...] = ()
+    exhausted: tuple[Pool, ...] = ()
+    unreadable: tuple[str, ...] = ()
+    """The poolers whose console cannot be read."""
+
+
+class PoolerSource:
+    """The poolers in front of a database, as its collector reads them. This base class has none."""
+
+    def read(self, context: CheckContext) -> PoolerReading:
+        """Return the current state of the poolers."""
+        return PoolerReading()
+
+    def close(self) -> None:
+        """Close the connections to the poolers."""
 
 
 class PoolHistory:

@@ -1,12 +1,10 @@
-"""Tells from a database's own files whether it admits its administrator without a password. No I/O.
-
-A failed login is counted and can lock the account, so a login is never tried just to find out.
-"""
+"""Finds in the files of MySQL or MariaDB whether root can log in without a password. No I/O."""
 
 import json
 import re
-from enum import Enum
 from typing import Any
+
+from engine.checks.datastores.profile import Admission
 
 MAX_ROW_BYTES = 4_096
 _MARIADB_ROOT = re.compile(rb"localhost.{0,2}root.{0,4}(?=\{\")", re.DOTALL)
@@ -16,17 +14,6 @@ _MYSQL_ROOT = re.compile(
 )
 """A row of mysql.user: its key, InnoDB's header, the privileges, the plugin and the hash's first byte."""
 _PASSWORD_PLUGINS = ("mysql_native_password", "caching_sha2_password")
-
-
-class Admission(Enum):
-    """Whom a server admits as its administrator on its Unix socket, strictest first."""
-
-    NOBODY = 0
-    """A password is needed."""
-    UNKNOWN = 1
-    PEER = 2
-    """The operating-system user with the same name."""
-    ANYBODY = 3
 
 
 def mariadb_admission(table: bytes) -> Admission:
@@ -62,17 +49,3 @@ def mysql_admission(tablespace: bytes) -> Admission:
 def _strictest(rows: list[Admission]) -> Admission:
     """Return the strictest version of a row, because a file also holds the replaced ones."""
     return min(rows, key=lambda it: it.value, default=Admission.UNKNOWN)
-
-
-def postgres_admission(rules: str, user: str, database: str) -> Admission:
-    """Return the admission of ``user`` by the first rule of ``pg_hba.conf`` that names it or all users."""
-    for line in rules.replace("\\\n", "").splitlines():
-        match re.sub(r",\s+", ",", line.partition("#")[0].replace('"', "")).split():
-            case ["local", databases, users, method, *_]:
-                names = {"all", database, *(("sameuser",) if database == user else ())}
-                if names & {*databases.split(",")} and {"all", user} & {*users.split(",")}:
-                    methods = {"peer": Admission.PEER, "ident": Admission.PEER}
-                    return (methods | {"trust": Admission.ANYBODY}).get(method, Admission.NOBODY)
-            case _:
-                pass
-    return Admission.UNKNOWN

@@ -1,0 +1,51 @@
+"""The checks that postgres_exporter feeds. No I/O."""
+
+from engine.checks.datastores import counters, replication, sessions
+from engine.checks.datastores.settings import StoreType
+from engine.telemetry.promql.exporters.base import formula
+from engine.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
+
+
+class PostgresChecks(SqlChecks):
+    """The checks of PostgreSQL."""
+
+    name = "postgres_exporter"
+    type = StoreType.POSTGRES
+    client = "psql"
+    anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
+    checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, replication.SLOT, counters.WRAPAROUND)
+    connection_metrics = ("pg_stat_database_numbackends", "pg_stat_activity_count")
+    read_only_setting = "default_transaction_read_only"
+
+    def signals(self) -> dict[str, str]:
+        """Return the signals of all servers."""
+        by, by_slot = self.server_labels(), self.server_labels("slot_name")
+        age = "pg_stat_activity_max_tx_duration"
+        retained = self._last(
+            by_slot, "pg_replication_slots_pg_wal_lsn_diff", "pg_replication_slots_pg_xlog_location_diff"
+        )  # fmt: skip
+        unused = formula(
+            "{} and {} == 0", retained, self._last(by_slot, "pg_replication_slots_active")
+        )
+        oldest = self._last(
+            self.server_labels("datname"), "pg_database_wraparound_age_datfrozenxid_seconds"
+        )
+        return {
+            "up": self.up(),
+            "used": self.connections(),
+            "limit": self._last(by, "pg_settings_max_connections"),
+            "reserved": self._last(by, "pg_settings_superuser_reserved_connections"),
+            "read_only": nonzero(self._last(by, "pg_settings_default_transaction_read_only")),
+            "replica": nonzero(self._last(by, "pg_replication_is_replica")),
+            "lag": nonzero(self._last(by, "pg_replication_lag_seconds", "pg_replication_lag")),
+            "waiting": nonzero(
+                self._last(by, self.anchors[1], where='wait_event_type="Lock"', combine="sum")
+            ),
+            "idle_s": nonzero(self._last(by, age, where='state=~"idle in transaction.*"')),
+            "open_s": self._last(by, age),
+            "slot": formula("topk by {} (1, {})", by, unused),
+            "age": formula("topk by {} (1, {} >= {})", by, oldest, str(counters.WARNING_AGE)),
+        }
+
+
+STORE_EXPORTER = PostgresChecks
