@@ -40,6 +40,13 @@ if [ -n "$conda" ]; then
   docker compose version >/dev/null 2>&1 || install -D -t /usr/local/lib/docker/cli-plugins "$prefix/bin/docker-compose"
 fi
 
+# Postfix is only unpacked, because its package would make this machine a mail server.
+if [ ! -d "$prefix/postfix" ] && command -v apt-get >/dev/null; then
+  echo "unpacking postfix"
+  mkdir -p "$prefix"
+  (cd "$prefix" && apt-get download -qq postfix && dpkg -x postfix_*.deb postfix && rm postfix_*.deb)
+fi
+
 pm2_version=7.0.4
 if ! grep -qs "\"version\": \"$pm2_version\"" "$prefix/lib/node_modules/pm2/package.json"; then
   echo "installing pm2 $pm2_version from npm"
