@@ -1,6 +1,5 @@
 """The collector for PostgreSQL 12 and later."""
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from functools import lru_cache, partial
@@ -15,6 +14,14 @@ from engine.checks.datastores.connections import ConnectionUsage
 from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight
+from engine.checks.datastores.pooling import (
+    PoolerReading,
+    PoolerSource,
+    is_stalled,
+    stalled_holder_findings,
+    unread_pool_findings,
+    with_real_clients,
+)
 from engine.checks.datastores.read.access import (
     CLIENT_NAME,
     TIMEOUT_S,
@@ -26,10 +33,12 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.base import PacedReading
 from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.driver import poolers_of
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
 from engine.checks.datastores.replication import (
     ARCHIVING,
+    PRIMARY_LOST,
     REPLICATION,
     SLOT,
     ReplicationLink,
@@ -41,18 +50,12 @@ from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
 from engine.checks.model import CheckedObject, CollectorStatus
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.wording import listed
+from engine.host import clock
 from engine.host.processes import proc_text
-from engine.integrations.pgbouncer.pools import (
-    is_stalled,
-    stalled_holder_findings,
-    unread_pool_findings,
-    with_real_clients,
-)
-from engine.integrations.pgbouncer.read.collector import PoolerReading, Poolers
 from engine.integrations.postgres.read import signals as postgres_signals
 from engine.integrations.postgres.read.connection import PostgresConnection
-from engine.integrations.postgres.read.standby import RECEIVER, read_standby
-from engine.integrations.postgres.standby import PRIMARY_LOST, StandbyHistory
+from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
+from engine.integrations.postgres.standby import StandbyHistory
 
 MAX_WAITERS = 200
 """Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""
@@ -81,6 +84,7 @@ SELECT pid, (extract(epoch FROM backend_start) * 1000)::bigint, usename, datname
   wait_event_type, wait_event, usesysid IN (SELECT oid FROM pg_roles WHERE rolsuper)
 FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND datname IS NOT NULL
 ORDER BY xact_start NULLS LAST LIMIT {MAX_SESSIONS}"""  # noqa: S608 - Only constants.
+_STATEMENT_COLUMN = 12
 # pg_locks.waitstart exists from version 14.
 _WAITS = f"""
 SELECT pid, (pg_blocking_pids(pid))[1:{MAX_WAITERS}], waited FROM (
@@ -173,10 +177,10 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         service: str,
         config: DatastoreConfig,
         credentials_dir: Path | None,
-        poolers: Poolers | None = None,
+        poolers: PoolerSource | None = None,
     ) -> None:
         super().__init__(service, config, credentials_dir)
-        self._poolers = poolers or Poolers({}, credentials_dir)
+        self._poolers = poolers or poolers_of(self.type, {}, credentials_dir)
         self._standby = StandbyHistory()
         self._cluster = PacedReading("", 900_000, 900_000)
         self._administrator = PacedReading(False, 900_000, 900_000)
@@ -293,7 +297,7 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         if query in self._rejected:
             return []
         try:
-            return connection.query(query)
+            return connection.query(query, without_password if query == RECEIVER else None)
         except UnsupportedError as error:
             if query not in _OPTIONAL_QUERIES:
                 raise
@@ -348,9 +352,9 @@ class PostgresCollector(SqlCollector[PostgresConnection]):
         # Grants on sequences would appear in every dump and break restores on other servers, so the
         # monitoring account has none. The local administrator's access is used where it exists.
         others = [] if connection.login.is_administrator else access.administrator_logins()
-        deadline = time.monotonic() + TIMEOUT_S
+        deadline = clock.monotonic_s() + TIMEOUT_S
         for name in due if once else due[:MAX_DATABASES_PER_RUN]:
-            if time.monotonic() > deadline:
+            if clock.monotonic_s() > deadline:
                 raise StoreError("there was no time to read the sequences of all databases")
             earlier = self._keys.pop(name, None)
             logins = [connection.login] * may_connect[name] + others
@@ -396,7 +400,7 @@ def _leave_if_stopping(access: StoreAccess) -> None:
 
 def read_sessions(connection: PostgresConnection) -> list[Session]:
     """Return the sessions other than this one, with the blockers of those that wait for a lock."""
-    sessions = [_session(row) for row in connection.query(_SESSIONS)]
+    sessions = [_session(row) for row in connection.query(_SESSIONS, _without_literals)]
     if not any(it.waits_for for it in sessions):
         return sessions
     waits = {pid: (blockers, waited) for pid, blockers, waited in connection.query(_WAITS)}
@@ -431,6 +435,11 @@ def _with_locks(connection: PostgresConnection, sessions: Sequence[Session]) -> 
     return described
 
 
+def _without_literals(row: list[Any]) -> list[Any]:
+    row[_STATEMENT_COLUMN] = _masked(row[_STATEMENT_COLUMN] or "")
+    return row
+
+
 def _session(row: Sequence[Any]) -> Session:
     pid, started_ms, user, database, application, address, port, is_client, is_active = row[:9]
     state_ms, transaction_ms, has_written, statement, wait_type, wait, is_superuser = row[9:]
@@ -447,7 +456,7 @@ def _session(row: Sequence[Any]) -> Session:
         state_ms=max(0, state_ms or 0),
         transaction_ms=0 if transaction_ms is None else max(1, transaction_ms),
         has_written=has_written,
-        statement=_masked(statement or ""),
+        statement=statement,
         waits_for=_LOCK_KINDS.get(wait, LockKind.ROW) if wait_type == "Lock" else None,
         waits_for_replica=wait == "SyncRep",
         activity=f"{wait_type} {wait}" if wait else "",
