@@ -1,9 +1,8 @@
 """The users whose own service managers, such as PM2 or ``systemd --user``, run services."""
 
 import pwd
-import re
-from pathlib import Path
 
+from engine.host import identity, processes
 from engine.platforms.observed_state import StateUnavailableError
 
 
@@ -14,7 +13,7 @@ def account_of(user: str) -> pwd.struct_passwd:
         StateUnavailableError: There is no such account.
     """
     try:
-        return pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+        return identity.account(int(user) if user.isdecimal() else user)
     except KeyError:
         raise StateUnavailableError(f"the user {user!r} does not exist", f"id {user}") from None
 
@@ -22,18 +21,14 @@ def account_of(user: str) -> pwd.struct_passwd:
 def user_name(uid: int) -> str:
     """Return the name of a user, or the number if the user has no account."""
     try:
-        return pwd.getpwuid(uid).pw_name
+        return identity.account(uid).pw_name
     except KeyError:
         return str(uid)
 
 
 def uid_of_process(pid: int) -> int | None:
     """Return the real user of a process, or None if the process has exited."""
-    try:
-        found = re.search(rb"^Uid:\s*(\d+)", Path(f"/proc/{pid}/status").read_bytes(), re.MULTILINE)
-    except OSError:
-        return None
-    return int(found[1]) if found else None
+    return next(iter(processes.status_numbers(pid, "Uid")), None)
 
 
 def may_report(uid: int, pid: int) -> bool:

@@ -1,6 +1,6 @@
 """The base class of bindings, which identify a service in its orchestrator's terms. No I/O."""
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from typing import Any, ClassVar
 
 import msgspec
@@ -47,6 +47,14 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     """Whether a package upgrade on this host may stop or restart the service."""
     is_monitored_only: ClassVar[bool] = False
     """Whether the actuator refuses every built-in action on the service."""
+    is_container: ClassVar[bool] = False
+    """Whether the service runs in containers of one host, with their own file systems."""
+    is_in_cluster: ClassVar[bool] = False
+    """Whether a cluster runs the service, on machines of its choice."""
+    is_personal: ClassVar[bool] = False
+    """Whether any user of the machine can create such a service."""
+    has_logs_when_stopped: ClassVar[bool] = False
+    """Whether discovery can find the log files of a service that has no process."""
 
     @property
     def folder(self) -> str:
@@ -67,6 +75,11 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         ).decode()
 
     @property
+    def log_directory(self) -> str:
+        """The directory in ``/var/log`` that may hold the service's logs, if root has chosen its name."""
+        return ""
+
+    @property
     def knows_releases(self) -> bool:
         """Whether the service can be rolled back to an earlier release."""
         return False
@@ -75,6 +88,10 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     def most_runs(self) -> int:
         """The maximum number of replicas under overload, or 0 if the service is never scaled."""
         return 0
+
+    def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
+        """Return the command that prints the last output of the service's local processes, if any does."""
+        return ()
 
     def line_for(self, action: Action) -> str:
         """Return the shell command for ``action``, or a text starting with ``nothing`` if none exists."""

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from engine.core.io.command_output import parse_json_output
+from engine.host import files
 from engine.platforms.discovered import UNREACHABLE, DiscoveryResult
 from engine.platforms.tool_query import ToolOutput, ToolQueryError, query_tool
 
@@ -29,7 +30,7 @@ class DiscoveryTool(NamedTuple):
 
 def missing(tool: DiscoveryTool) -> DiscoveryResult:
     """Return the result for a missing tool, with an install command if this machine needs it."""
-    hint = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
+    hint = f"sudo apt-get install {tool.package}" if files.exists(tool.needed_by) else ""
     return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", hint)
 
 

@@ -1,6 +1,5 @@
 """What the processes of this machine listen on, and whether they call a data store. No traffic is sent."""
 
-import os
 import re
 from collections.abc import Iterable
 from contextlib import suppress
@@ -8,6 +7,7 @@ from functools import cached_property
 from pathlib import Path
 
 from engine.core.procfs.tcp import TcpSocket, TcpState
+from engine.host import files, identity
 from engine.host.processes import proc_text, socket_inodes
 from engine.host.procfs import read_all_process_stats, read_tcp_sockets
 from engine.host.socket_tables import unix_peers
@@ -71,7 +71,9 @@ class HostSockets:
         # Only the accepting end has a path, which excludes a store's own socket to the journal.
         served = held.intersection(int(inode) for _, inode, _ in self._unix)
         with suppress(OSError):
-            clients.update(it for it, peer in unix_peers(os.getpid()).items() if peer in served)
+            clients.update(
+                it for it, peer in unix_peers(identity.own_pid()).items() if peer in served
+            )
         return clients
 
 
@@ -80,8 +82,8 @@ def _is_for_other_programs(path: str) -> bool:
     if not path.startswith("/"):
         return not path.startswith("@")
     try:
-        status = Path(path).stat()
-        is_private = any(not it.stat().st_mode & 0o011 for it in Path(path).parents)
+        status = files.status(path)
+        is_private = any(not files.status(it).st_mode & 0o011 for it in Path(path).parents)
     except OSError:
         return False
     is_shared = status.st_uid or status.st_mode & (0o022 if status.st_gid else 0o002)

@@ -5,6 +5,7 @@ explains how to add one.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import cache
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from engine.core.integrations import import_part, integrations_with
@@ -49,6 +50,10 @@ class DiscoveryModule(Protocol):
 
         If no query is possible, pass the reason to the given callback at once.
         """
+        ...
+
+    async def remote_host(self) -> str:
+        """Return the machine that runs the services, or "" for this one. Only needed with ``may_be_far``."""
         ...
 
 
@@ -136,6 +141,29 @@ def binding_types(folder: str) -> "list[type[OrchestratorBinding]]":
     module = _part(folder, "binding")
     own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
     return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
+
+
+def binding_type(resource: Mapping[str, object]) -> "type[OrchestratorBinding] | None":
+    """Return the class that the ``type`` of a ``[resources]`` entry names, or None."""
+    return binding_types_by_tag().get(str(resource.get("type")))
+
+
+@cache
+def binding_types_by_tag() -> "Mapping[str, type[OrchestratorBinding]]":
+    """Return the binding classes of all orchestrators, and that of user-defined commands."""
+    folders = ("command", *ORCHESTRATORS)
+    return {str(it.__struct_config__.tag): it for one in folders for it in binding_types(one)}
+
+
+async def has_local_services(folder: str) -> bool:
+    """Check whether an orchestrator manages processes of this machine.
+
+    One that may be remote is asked through ``remote_host`` in its ``find.py``.
+    """
+    kinds = binding_types(folder)
+    if all(it.is_in_cluster or it.is_monitored_only for it in kinds):
+        return False
+    return not (any(it.may_be_far for it in kinds) and await discovery_module(folder).remote_host())
 
 
 def discovery_module(folder: str) -> DiscoveryModule:

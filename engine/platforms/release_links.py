@@ -3,6 +3,7 @@
 import shlex
 from pathlib import Path
 
+from engine.host import files
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
@@ -14,8 +15,8 @@ def live_release(link: Path, started_ms: int) -> str:
         StateUnavailableError: The link cannot be read.
     """
     try:
-        changed_ms = link.lstat().st_mtime_ns // 1_000_000
-        target = link.readlink()
+        changed_ms = files.status(link, follow=False).st_mtime_ns // 1_000_000
+        target = Path(files.read_link(link))
     except OSError as error:
         why = f"cannot read the symlink {link}: {(error.strerror or str(error)).lower()}"
         raise StateUnavailableError(why, shlex.join(("ls", "-l", str(link)))) from None
@@ -28,7 +29,7 @@ def release_target(link: Path, release: str) -> Path:
     Raises:
         ActionRefusedError: The release's directory does not exist.
     """
-    target = link.readlink().with_name(release)
-    if release in {".", ".."} or not (link.parent / target).is_dir():
+    target = Path(files.read_link(link)).with_name(release)
+    if release in {".", ".."} or not files.is_directory(link.parent / target):
         raise ActionRefusedError(f"{link.parent / target} no longer exists: deploy {release} again")
     return target

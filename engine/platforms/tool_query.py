@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.priority import normal_priority_hook
+from engine.host.readings import reading
 
 __all__ = ["TIMEOUT_S", "ToolOutput", "ToolQueryError", "query_tool"]
 
@@ -27,6 +28,7 @@ class ToolOutput(NamedTuple):
     """The standard error output. Search it with ``in``, but never show it."""
 
 
+@reading("tool.query", key=lambda *argv, **_: list(argv), classes=(ToolQueryError,))
 async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
     """Run ``argv`` without a shell or a password prompt, and return its output.
 

@@ -20,6 +20,8 @@ import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.priority import normal_priority_hook
+from engine.host import identity
+from engine.host.readings import reading
 from engine.platforms.accounts import account_of
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.user_commands import end_group, ended_within
@@ -60,6 +62,7 @@ class CompletedTool(msgspec.Struct, frozen=True):
         ]
 
 
+@reading("tool.run", key=lambda argv, *_, **__: list(argv), classes=(StateUnavailableError,))
 async def run(
     argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
 ) -> CompletedTool:
@@ -111,8 +114,12 @@ async def tool_stdout(argv: Sequence[str], within_s: float = 10.0, mend: str = "
 
 def environment() -> dict[str, str]:
     """Return this process's environment plus the variables that make tool output plain."""
-    # The default XDG_RUNTIME_DIR lets a process without a login session find the user's systemd.
-    return {"XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}", **os.environ, **PLAIN_OUTPUT_ENV}
+    return {**os.environ, "XDG_RUNTIME_DIR": runtime_directory(), **PLAIN_OUTPUT_ENV}
+
+
+def runtime_directory() -> str:
+    """Return this user's runtime directory, also in a process without a login session."""
+    return identity.own_variable("XDG_RUNTIME_DIR", f"/run/user/{identity.own_uid()}")
 
 
 def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subprocess.Popen[bytes]":
@@ -131,7 +138,7 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
             env=variables,
             user=account.pw_uid if account else None,
             group=account.pw_gid if account else None,
-            extra_groups=() if account and os.geteuid() == 0 else None,
+            extra_groups=() if account and identity.is_root() else None,
             start_new_session=True,
             # systemctl runs every second and starts no service itself, so it gets the cheaper vfork.
             preexec_fn=None if argv[0] == "systemctl" else normal_priority_hook(),

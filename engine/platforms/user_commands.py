@@ -8,18 +8,16 @@ stopped.
 
 import asyncio
 import os
-import pwd
 import shlex
-import shutil
 import signal
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 import structlog
 
 from engine.core.process.priority import normal_priority_hook
+from engine.host import files, identity, kernel
 from engine.host.procfs import read_boot_time_s, read_process_stat, ticks_per_second
 from engine.integrations.command.binding import CommandBinding
 from engine.platforms.command_safety import objection_to
@@ -169,20 +167,19 @@ def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
 def missing_interpreter(program: str) -> str:
     """Return the interpreter that a script's first line names, if it cannot be found, or else ""."""
     try:
-        with Path(program).open("rb") as file:
-            line = file.readline(256)
+        line = files.read_regular(program, 256).data.partition(b"\n")[0]
     except OSError:
         return ""  # A program may be executable without being readable.
     words = os.fsdecode(line[2:]).split() if line.startswith(b"#!") else []
     needed = words[:1]
     if needed and needed[0].endswith("/env"):
         needed += [it for it in words[1:] if not it.startswith("-") and "=" not in it][:1]
-    return next((it for it in needed if shutil.which(it, path=SEARCH_PATH) is None), "")
+    return next((it for it in needed if files.which(it, SEARCH_PATH) is None), "")
 
 
 def _home() -> str:
     try:
-        return pwd.getpwuid(os.geteuid()).pw_dir
+        return identity.account(identity.own_uid()).pw_dir
     except KeyError:
         return "/"
 
@@ -236,9 +233,7 @@ def process_start_time(pid: int) -> tuple[str, int]:
     stat = read_process_stat(pid)
     if stat is None or (booted_s := read_boot_time_s()) is None:
         return "", 0
-    try:
-        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    except OSError:
+    if not (boot_id := kernel.text("sys/kernel/random/boot_id").strip()):
         return "", 0
     ticks = stat.start_ticks
     return f"{ticks} {boot_id}", booted_s * 1_000 + ticks * 1_000 // ticks_per_second()

@@ -1,16 +1,17 @@
 """Finds the logs that a service does not keep open: those of PHP-FPM pools, and in its log directory."""
 
-import glob
-import os
 import re
 from collections.abc import Iterator
-from contextlib import suppress
+from glob import escape
 from itertools import islice
 from pathlib import Path
 
-from engine.checks.host.read import proc
+from engine.config.discovery.capabilities import binding_of
+from engine.host import files, identity, kernel
+from engine.host.processes import proc_text
 from engine.host.users import controller_of
 from engine.platforms.accounts import uid_of_process
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.discovered import DiscoveredService
 
 LOG_ROOT = Path("/var/log")
@@ -26,25 +27,27 @@ _FPM_SETTING = re.compile(
 def closed_logs(service: DiscoveredService) -> Iterator[str]:
     """Yield the paths of possible logs. A pool's log does not exist before its first error."""
     # Only root's choices count, because the actuator will read these files with root's rights.
-    master = _FPM_MASTER.match(proc.read(f"/proc/{service.pid}/cmdline"))
-    if master and uid_of_process(service.pid) in (0, os.geteuid()):
+    master = _FPM_MASTER.match(proc_text(service.pid, "cmdline"))
+    if master and uid_of_process(service.pid) in (0, identity.own_uid()):
         yield from pool_logs(Path(master[1]))
-    if service.resource.get("type") == "systemd" and not service.resource.get("user"):
-        directory = LOG_ROOT / str(service.resource["unit"]).removesuffix(".service")
-        with suppress(OSError):
-            yield from sorted(map(str, islice(directory.glob("*.log"), MAX_FILES)), reverse=True)
+    binding = binding_of(service.resource)
+    if isinstance(binding, OrchestratorBinding) and binding.log_directory:
+        pattern = f"{escape(str(LOG_ROOT / binding.log_directory))}/*.log"
+        yield from reversed(files.glob(pattern, MAX_FILES, hidden=True))
 
 
 def pool_logs(main_file: Path) -> Iterator[str]:
     """Yield the error logs that PHP-FPM's configuration, its pools and its ``php.ini`` name."""
-    files = [main_file, main_file.with_name("php.ini")]
-    for file in islice(files, MAX_FILES):
-        text, pool = "" if controller_of([file]) else proc.read_regular(os.path.realpath(file)), ""
+    pending = [main_file, main_file.with_name("php.ini")]
+    for file in islice(pending, MAX_FILES):
+        text, pool = "", ""
+        if not controller_of([file]):
+            text = files.regular_text(files.real_path(file), follow=False) or ""
         for section, key, value in _FPM_SETTING.findall(text):
             pool = section or pool
             if key == "include":
                 # A relative pattern starts at PHP's prefix, which contains etc/php-fpm.conf.
-                matches = glob.iglob(str(main_file.parent.parent / value))  # noqa: PTH207
-                files += sorted({*map(Path, islice(matches, MAX_FILES))} - {*files})
-            elif value.startswith("/") and not value.startswith(("/dev/", "/proc/")):
+                matches = files.glob(main_file.parent.parent / value, MAX_FILES)
+                pending += sorted({*map(Path, matches)} - {*pending})
+            elif value.startswith("/") and not kernel.is_virtual(value):
                 yield value.replace("$pool", pool)

@@ -9,10 +9,11 @@ from itertools import islice, pairwise
 
 from msgspec.structs import replace
 
+from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.http_evidence import ServiceTexts, with_known_http
-from engine.config.discovery.processes import CONTAINERS, listening_ports
-from engine.core.io.service_files import read_end
+from engine.config.discovery.processes import listening_ports
 from engine.host.effects import ProgramTest
+from engine.host.file_ends import read_end
 from engine.host.local import HOST
 from engine.host.processes import (
     local_addresses,
@@ -20,6 +21,7 @@ from engine.host.processes import (
     process_tree,
     read_blocks,
 )
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.topology.proxy.read import config_of_processes
 
@@ -94,12 +96,11 @@ def _start_of(pid: int, path: str) -> str:
 def _logs(service: DiscoveredService, family: Sequence[int]) -> Iterator[str]:
     for it in service.logs[:MAX_FILES]:
         yield read_end(it.path, MAX_TEXT_BYTES).decode(errors="replace")
-    argv = ["journalctl", "--boot", "--quiet", "--output=cat", f"--lines={MAX_LINES}"]
-    argv += (f"_PID={it}" for it in family)
-    container = _CONTAINER_ID.findall(proc_text(service.pid, "cgroup"))
-    if container and service.resource.get("type") in CONTAINERS:
-        argv = ["docker", "logs", f"--tail={MAX_LINES}", container[-1]]
-    if service.resource.get("type") in ("systemd", *CONTAINERS):
+    binding = binding_of(service.resource)
+    container = next(reversed(_CONTAINER_ID.findall(proc_text(service.pid, "cgroup"))), "")
+    if isinstance(binding, OrchestratorBinding) and (
+        argv := binding.output_query(family, container, MAX_LINES)
+    ):
         with suppress(OSError):
             done = HOST.run(ProgramTest.SYSTEM_QUERY, argv, LOG_TIMEOUT_S, variables=os.environ)
             yield (done.stdout + done.stderr)[-MAX_TEXT_BYTES:].decode(errors="replace")

@@ -57,7 +57,7 @@ def choose_log(files: Iterable[WrittenFile]) -> WrittenFile | None:
     Standard output and standard error come first. An error log comes before an access log, even
     though it may be empty for weeks.
     """
-    return min(filter(_is_log, files), key=_rank, default=None)
+    return min(filter(is_log, files), key=_rank, default=None)
 
 
 def choose_logs(files: Iterable[WrittenFile]) -> list[WrittenFile]:
@@ -66,7 +66,7 @@ def choose_logs(files: Iterable[WrittenFile]) -> list[WrittenFile]:
     Of files whose names differ only by a date, one stands for all, because its reader follows them.
     """
     found: dict[tuple[object, ...], WrittenFile] = {}
-    for file in sorted(filter(_is_log, files), key=_rank):
+    for file in sorted(filter(is_log, files), key=_rank):
         if not found or _may_have_errors(file):
             found.setdefault(tuple(name_patterns(file.path)), file)
     return list(found.values())
@@ -81,7 +81,7 @@ def _may_have_errors(file: WrittenFile) -> bool:
     return bool(_LOG_NAME.search(name) or _LEVEL.search(file.end))
 
 
-def _is_log(file: WrittenFile) -> bool:
+def is_log(file: WrittenFile) -> bool:
     """Check whether a file that a service writes is a log.
 
     An empty file and one that the supervisor writes always count. Standard output and standard

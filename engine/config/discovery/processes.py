@@ -13,12 +13,24 @@ import msgspec
 
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.closed_logs import closed_logs
-from engine.config.discovery.log_selection import OTHER_FILE, WrittenFile, choose_logs, is_json
+from engine.config.discovery.log_selection import (
+    BY_SUPERVISOR,
+    OTHER_FILE,
+    WrittenFile,
+    choose_logs,
+    is_json,
+    is_log,
+)
 from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, read
 from engine.core.io.service_files import read_end
-from engine.host.procfs import read_children, read_tcp_lines
+from engine.host import files as host_files
+from engine.host.files import link_target
+from engine.host.identity import own_pid
+from engine.host.processes import MAX_PROC_BYTES, open_files, socket_inodes
+from engine.host.procfs import PROC, read_children, read_tcp_lines
+from engine.host.readings import reading
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.discovered import (
     DiscoveredLog,
@@ -26,6 +38,7 @@ from engine.platforms.discovered import (
     StartupSettings,
 )
 from engine.platforms.health_checks import is_proxy
+from engine.platforms.registry import binding_type
 from engine.platforms.telemetry_names import find_telemetry_names
 from engine.telemetry.log_names import name_patterns
 
@@ -38,28 +51,28 @@ __all__ = [
     "with_processes",
 ]
 
-PROC = Path("/proc")
 MAX_PROCESSES = 256
 """Maximum number of processes inspected per service. More workers add no information."""
-MAX_FILES = 4_096
-"""Maximum number of file descriptors inspected per process."""
+MAX_HOST_PROCESSES = 65_536
 MAX_LOGS = 256
 """Maximum number of log files per service. A proxy may have one for each site."""
 END_BYTES = 65_536
 """Number of bytes read from the end of a log. A single line can be this long."""
 _LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
-CONTAINERS = {"docker", "compose"}
+_NO_LOG = b"\0"
+"""Stands for the content of a file that is no log."""
 
 
 def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredService:
     """Return ``service`` with the ports, log file and configuration found in its local processes."""
+    kind = binding_type(service.resource)
     if not service.pid:
-        has_files = service.resource.get("type") in ("systemd", "pm2")
+        has_files = kind is not None and kind.has_logs_when_stopped
         return _with_log(service, (), proc) if has_files else service
     family = [pid for main in service.pids for pid in _process_tree(main, proc)]
     listening = _listening(service.pid, family, proc)
     found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
-    if service.resource.get("type") in CONTAINERS:
+    if kind is not None and kind.is_container:
         # A container has its own file system, and its runtime has already reported its environment.
         sites = _proxy_settings(service, family, proc, proc / str(service.pid) / "root").sites
         return msgspec.structs.replace(found, sites=found.sites or sites)
@@ -70,7 +83,7 @@ def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredS
     programs = _programs(listening, family, proc)
     arguments = _text(proc / str(service.pid) / "cmdline").split("\0")
     settings = tuple(
-        config_lines(arguments, programs, Path(_link(proc / str(service.pid) / "cwd")))
+        config_lines(arguments, programs, Path(link_target(proc / str(service.pid) / "cwd")))
     )
     proxy = _proxy_settings(service, family, proc, Path("/"))
     return msgspec.structs.replace(
@@ -87,14 +100,14 @@ def _proxy_settings(
     service: DiscoveredService, family: Iterable[int], proc: Path, root: Path
 ) -> ProxySettings:
     """Return the configuration of the first reverse proxy among a service's processes."""
-    started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
+    started = [(it, Path(link_target(proc / str(it) / "exe")).name) for it in family]
     for pid, program in (*started, (service.pid, service.program)):
         if is_proxy(program):
             folder = proc / str(pid)
             variables = (it.partition("=") for it in _text(folder / "environ").split("\0"))
             environment = {name: value for name, _, value in variables}
             arguments = _text(folder / "cmdline").split("\0")
-            directory = Path(_link(folder / "cwd") or "/")
+            directory = Path(link_target(folder / "cwd") or "/")
             return read_proxy_settings(
                 ProxyProcess(program, arguments, environment, directory, root)
             )
@@ -104,21 +117,23 @@ def _proxy_settings(
 def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> DiscoveredService:
     """Return ``service`` with the log files that it or its supervisor writes."""
     named = (service.log, service.errors, *(it.path for it in service.more_logs))
-    files = [WrittenFile(it, read_end(it, END_BYTES)) for it in named if it]
+    files = [_written_file(it, BY_SUPERVISOR) for it in named if it]
     files += _written_files(family, proc)
     known = {tuple(name_patterns(it.path)) for it in files}
     for path in closed_logs(service):
         if (variants := tuple(name_patterns(path))) not in known:
             known.add(variants)
-            files.append(WrittenFile(path, read_end(path, END_BYTES), OTHER_FILE))
+            files.append(_written_file(path, OTHER_FILE))
     # The reader would take this character in a file's own name for a wildcard.
     files = [it for it in files if "*" not in it.path or it.path in (service.log, service.errors)]
     chosen = choose_logs(it for it in files if it.path.isprintable() and not _is_denied(it.path))
-    chosen.sort(key=lambda it: not os.path.lexists(it.path))
+    chosen.sort(key=lambda it: not host_files.exists(it.path, follow=False))
     if chosen:
         first, *others = (
             DiscoveredLog(
-                it.path, "json" if is_json(it.end) else "plain", not os.path.lexists(it.path)
+                it.path,
+                "json" if is_json(it.end) else "plain",
+                not host_files.exists(it.path, follow=False),
             )
             for it in chosen[:MAX_LOGS]
         )
@@ -136,6 +151,13 @@ def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> 
         return service
     why = f"no permission to read {files[0].path}" if files else "no log file found"
     return msgspec.structs.replace(service, log="", missing=service.missing or (f"log ({why})",))
+
+
+@reading("discovery.written_file")
+def _written_file(path: str, descriptor: int) -> WrittenFile:
+    """Return a file with its end. The content of a data file is dropped, so that no recording has it."""
+    file = WrittenFile(path, read_end(path, END_BYTES), descriptor)
+    return file if is_log(file) else WrittenFile(path, _NO_LOG, descriptor)
 
 
 def _process_tree(first: int, proc: Path = PROC) -> tuple[int, ...]:
@@ -166,23 +188,19 @@ def _programs(listening: Mapping[int, int], family: Iterable[int], proc: Path) -
     They identify a database whatever the service is called.
     """
     sockets = set(listening.values())
-    found = (_link(proc / str(it) / "exe") for it in family if sockets & _socket_inodes([it], proc))
+    found = (
+        link_target(proc / str(it) / "exe") for it in family if sockets & _socket_inodes([it], proc)
+    )
     return tuple(dict.fromkeys(Path(it).name for it in found if it))
 
 
 def _text(path: Path) -> str:
-    try:
-        return path.read_bytes().decode(errors="replace")
-    except OSError:
-        return ""
+    return host_files.read_text(path, MAX_PROC_BYTES)
 
 
-def _link(path: Path) -> str:
-    """Return the target of a ``/proc`` link, which may not be a path, or "" if it is unreadable."""
-    try:
-        return os.readlink(path)  # noqa: PTH115 -- it is no path
-    except OSError:
-        return ""
+def _name(pid: int, proc: Path) -> str:
+    """Return how ``engine.host.processes`` names a process of the procfs at ``proc``."""
+    return os.path.relpath(proc / str(pid), PROC)
 
 
 def _environment_and_arguments(pid: int, proc: Path) -> Iterator[str]:
@@ -199,24 +217,15 @@ def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
     seen: set[str] = set()
     for pid in family:
         folder = proc / str(pid)
-        for number in sorted(_descriptors(folder)):
-            file = folder / "fd" / str(number)
-            path = _link(file)
-            if path in seen or not path.startswith("/") or not _is_appended(folder, number):
+        for number, path, is_written in sorted(open_files(_name(pid, proc))):
+            if path in seen or not is_written or not _is_appended(folder, number):
                 continue
             seen.add(path)
             # In another mount namespace the same path may be a different file.
             with suppress(OSError):
-                if Path(path).is_file() and file.samefile(path):
-                    yield WrittenFile(path, read_end(path, END_BYTES), max(number, 1))
-
-
-def _descriptors(process: Path) -> list[int]:
-    try:
-        with os.scandir(process / "fd") as files:
-            return [int(it.name) for _, it in zip(range(MAX_FILES), files, strict=False)]
-    except OSError:
-        return []
+                file = folder / "fd" / str(number)
+                if host_files.is_file(path) and host_files.is_same_file(file, path):
+                    yield _written_file(path, max(number, 1))
 
 
 def _is_appended(process: Path, number: int) -> bool:
@@ -230,22 +239,15 @@ def _is_appended(process: Path, number: int) -> bool:
 def _is_denied(path: str) -> bool:
     """Check whether this user may not read a file. A log that does not exist yet may appear later."""
     try:
-        Path(path).stat()
+        host_files.status(path)
     except OSError as error:
         return not isinstance(error, FileNotFoundError)
-    return not os.access(path, os.R_OK)
+    return not host_files.is_accessible(path, os.R_OK)
 
 
 def _socket_inodes(family: Iterable[int], proc: Path = PROC) -> set[int]:
     """Return the inodes of the sockets that the processes have open."""
-    found: set[int] = set()
-    for pid in family:
-        folder = proc / str(pid)
-        for number in _descriptors(folder):
-            kind, _, inode = _link(folder / "fd" / str(number)).partition(":[")
-            if kind == "socket":
-                found.add(int(inode.rstrip("]")))
-    return found
+    return {inode for pid in family for inode in socket_inodes(_name(pid, proc))}
 
 
 def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
@@ -254,12 +256,12 @@ def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
 
 
 def _network(pid: int) -> str:
-    return _link(PROC / str(pid) / "ns" / "net")
+    return link_target(PROC / str(pid) / "ns" / "net")
 
 
 def shares_our_network(pid: int) -> bool:
     """Check whether a process is in the same network namespace as this one."""
-    return bool(pid) and _network(pid) == _network(os.getpid())
+    return bool(pid) and _network(pid) == _network(own_pid())
 
 
 def listening_ports(service: DiscoveredService) -> tuple[int, ...]:
@@ -274,7 +276,7 @@ def listening_addresses(service: DiscoveredService) -> dict[int, list[str]]:
     If no process of the service holds the sockets, any listener on its ports counts, because a
     container's published port is held by the container runtime.
     """
-    listeners = [it for it in _sockets(os.getpid()) if it.listens and it.port in service.ports]
+    listeners = [it for it in _sockets(own_pid()) if it.listens and it.port in service.ports]
     held = _socket_inodes(_process_tree(service.pid)) if service.pid else set[int]()
     found: dict[int, list[str]] = {}
     for it in [it for it in listeners if it.inode in held] or listeners:
@@ -286,8 +288,8 @@ def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:
     """Return the URLs from the ``--web.listen-address`` flags of all processes, such as Prometheus."""
     found = (
         it[1]
-        for folder in proc.glob("[0-9]*")
-        if (it := _LISTENS.search(_text(folder / "cmdline")))
+        for name in host_files.names(proc, MAX_HOST_PROCESSES)
+        if name.isdigit() and (it := _LISTENS.search(_text(proc / name / "cmdline")))
     )
     # An address without a host means all interfaces.
     places = (re.sub(r"^(?:0\.0\.0\.0|\[::\])?:", "127.0.0.1:", it) for it in found)
@@ -296,4 +298,4 @@ def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:
 
 def taken_ports() -> frozenset[int]:
     """Return the ports that are in use for listening on this machine."""
-    return frozenset(it.port for it in _sockets(os.getpid()) if it.listens)
+    return frozenset(it.port for it in _sockets(own_pid()) if it.listens)

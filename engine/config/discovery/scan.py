@@ -21,6 +21,7 @@ from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
 from engine.config.services import internal_name
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.host.readings import is_real, strand
 from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -35,7 +36,12 @@ from engine.platforms.discovery_options import (
     PrometheusAccess,
 )
 from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.platforms.registry import ORCHESTRATORS, discovery_module
+from engine.platforms.registry import (
+    ORCHESTRATORS,
+    binding_type,
+    discovery_module,
+    has_local_services,
+)
 from engine.topology.builder import known_connections
 from engine.topology.health import SiteHealth
 from engine.topology.model import SystemMap
@@ -43,7 +49,14 @@ from engine.topology.model import SystemMap
 if TYPE_CHECKING:
     from engine.config.discovery.http_endpoints import FrontPage
 
-__all__ = ["TOOLS", "DiscoveryOptions", "ScanResult", "discover_services", "list_services"]
+__all__ = [
+    "TOOLS",
+    "DiscoveryOptions",
+    "ScanResult",
+    "discover_services",
+    "list_services",
+    "local_platforms",
+]
 
 
 class ScanResult(msgspec.Struct, frozen=True):
@@ -112,12 +125,25 @@ def _services_in(metrics: Metrics) -> tuple[DiscoveredService, ...]:
     )
 
 
+async def local_platforms() -> tuple[str, ...]:
+    """Return the platforms whose services run on this machine, for ``DiscoveryOptions.tools``.
+
+    A cluster, a remote container host and the processes without a manager are left out.
+    """
+    return tuple([it for it in ORCHESTRATORS if await has_local_services(it)])
+
+
 async def list_services(
     where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
 ) -> tuple[DiscoveredService, ...]:
     """Return the orchestrators' services with their processes' details. No service gets a request."""
     found: list[DiscoveredService] = []
-    for answer in asyncio.as_completed(_orchestrator_queries(where, tell)):
+    queries = [asyncio.ensure_future(it) for it in _orchestrator_queries(where, tell)]
+    # A replay cannot reproduce the order in which the results arrive.
+    answers: Iterable[Awaitable[DiscoveryResult]] = (
+        asyncio.as_completed(queries) if is_real() else queries
+    )
+    for answer in answers:
         looked = await answer
         tell(looked)
         found += looked.services
@@ -138,15 +164,19 @@ def _orchestrator_queries(
     """
     wanted = (it for it in ORCHESTRATORS if it in where.tools)
     return [
-        _query_result(it, one)
+        _query_result(it, number, one)
         for it in wanted
-        for one in discovery_module(it).questions(where, tell)
+        for number, one in enumerate(discovery_module(it).questions(where, tell))
     ]
 
 
-async def _query_result(orchestrator: str, question: Awaitable[DiscoveryResult]) -> DiscoveryResult:
+async def _query_result(
+    orchestrator: str, number: int, question: Awaitable[DiscoveryResult]
+) -> DiscoveryResult:
     try:
-        return await question
+        with strand(f"{orchestrator} {number}"):
+            await asyncio.sleep(0)  # All strands must begin before one ends and advances the clock.
+            return await question
     except PARSE_ERRORS as error:
         return DiscoveryResult(orchestrator, False, one_line(describe_parse_error(error)))
 
@@ -232,7 +262,8 @@ def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredSe
     """
 
     def is_personal(it: DiscoveredService) -> bool:
-        return it.resource.get("type") in ("pm2", "process") or "owner" in it.resource
+        kind = binding_type(it.resource)
+        return (kind is not None and kind.is_personal) or "owner" in it.resource
 
     ordered = sorted(found, key=lambda it: (is_personal(it), it.place, it.name, str(it.resource)))
     count = Counter(internal_name(it.name) for it in ordered)

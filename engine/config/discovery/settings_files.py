@@ -6,7 +6,10 @@ shown. Only site names and certificate paths may be shown.
 
 import re
 from collections.abc import Iterable, Iterator
-from pathlib import Path
+from glob import escape
+from pathlib import Path, PurePath
+
+from engine.host import files
 
 __all__ = ["certificates_in", "config_lines", "is_host_name", "sites_in"]
 
@@ -33,7 +36,7 @@ def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path
     """
     named = [folder / it for text in arguments for it in _FILE.findall(text)]
     usual = [Path("/etc", it, f"{it}.conf") for it in programs]
-    rest = [it for it in named if it.is_file()] or usual
+    rest = [it for it in named if files.is_file(it)] or usual
     seen: set[Path] = set()
     while rest and len(seen) < MAX_FILES:
         file = rest.pop(0)
@@ -48,20 +51,13 @@ def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path
 
 def files_matching(folder: Path, pattern: str) -> list[Path]:
     """Return the files that match an ``include`` pattern."""
-    root, rest = (Path("/"), pattern.lstrip("/")) if pattern.startswith("/") else (folder, pattern)
-    try:
-        return sorted(root.glob(rest))[:MAX_FILES]
-    except (ValueError, OSError, NotImplementedError):
-        return []
+    found = files.glob(PurePath(escape(str(folder)), pattern), hidden=True, recursive=True)
+    return sorted(map(Path, found))[:MAX_FILES]
 
 
 def lines_in(file: Path) -> Iterator[str]:
     """Yield the lines of ``file``, without comments and blank lines."""
-    try:
-        with file.open("rb") as opened:
-            text = opened.read(MAX_BYTES).decode(errors="replace")
-    except OSError:
-        return
+    text = files.regular_text(file, MAX_BYTES) or ""
     for line in map(str.strip, text.splitlines()):
         if line and not line.startswith(("#", ";", "//")):
             yield line

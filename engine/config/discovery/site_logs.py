@@ -5,8 +5,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from engine.config.discovery.processes import CONTAINERS
+from engine.host import files
 from engine.platforms.discovered import DiscoveredLog, DiscoveredService
+from engine.platforms.registry import binding_type
 from engine.topology.model import SystemMap
 
 MAX_DIRECTORIES = 64
@@ -16,7 +17,8 @@ _LOG_DIRECTORIES = ("logs", "../logs", "../storage/logs", "../var/log")
 
 def with_site_logs(service: DiscoveredService, system_map: SystemMap) -> DiscoveredService:
     """Return ``service`` with the log directories of the sites whose scripts it runs."""
-    if not service.log or service.resource.get("type") in CONTAINERS:
+    kind = binding_type(service.resource)
+    if not service.log or (kind is not None and kind.is_container):
         return service
     routes = (it for site in system_map.sites for it in site.routes if service.name in it.callees)
     served = sorted({it.directory for it in routes if it.directory.startswith("/")})
@@ -31,5 +33,5 @@ def _log_directories(served: Sequence[str]) -> Iterator[str]:
     """Yield paths whose links are not resolved, so that the reader still checks who owns each link."""
     for path in (os.path.normpath(f"{root}/{it}") for root in served for it in _LOG_DIRECTORIES):
         is_plain = path.isprintable() and "*" not in path and path != "/var/log"
-        if is_plain and os.path.isdir(path):  # noqa: PTH112 -- it is False if access is denied
+        if is_plain and files.is_directory(path):
             yield path

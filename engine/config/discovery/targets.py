@@ -12,6 +12,7 @@ from engine.platforms.discovered import (
     service_kind,
 )
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.registry import binding_type
 from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from engine.remediation.resources.validation import read_resources
@@ -42,13 +43,14 @@ def service_target(
 ) -> ServiceTarget:
     """Return ``service`` with the processes of all its replicas."""
     containers = state.containers if state is not None else ()
+    kind = binding_type(service.resource)
     return ServiceTarget(
         name=service.name,
         kind=service_kind(service.program),
         pids=tuple(pid for _, pid in containers) or tuple(it for it in service.pids if it > 1),
         containers=tuple(container for container, _ in containers),
         calls=tuple(calls),
-        is_monitored_only=service.resource.get("type") == "process",
+        is_monitored_only=kind is not None and kind.is_monitored_only,
         is_job=service.job,
         configured_name=internal_name(service.name),
     )

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService, SetParameter
@@ -18,11 +19,16 @@ class _ContainerBinding(OrchestratorBinding, frozen=True):
     """Base class for Docker and Compose bindings, whose state is read in one query."""
 
     may_be_far: ClassVar[bool] = True
+    is_container: ClassVar[bool] = True
 
     @property
     def read_with(self) -> str:
         """The key that groups services into one status query. All Docker containers share one key."""
         return "docker"
+
+    def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
+        """Return the command that prints the end of the container's log."""
+        return ("docker", "logs", f"--tail={lines}", container) if container else ()
 
 
 class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="docker"):

@@ -1,9 +1,6 @@
 """Discovery of containers with the user's ``docker`` tool."""
 
-import os
-import time
 from collections.abc import Awaitable, Callable, Iterable
-from itertools import islice
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -12,6 +9,8 @@ import msgspec
 
 from engine.core.io.command_output import parse_json_output
 from engine.core.procfs.tcp import TcpState
+from engine.host import clock, files, identity
+from engine.host.processes import MAX_PROC_BYTES, proc_path, proc_text
 from engine.host.procfs import read_tcp_sockets
 from engine.integrations.docker import inventory
 from engine.integrations.docker.read import start_line
@@ -55,6 +54,11 @@ def questions(
     return [discover_containers(is_far=where.docker_is_far)]
 
 
+async def remote_host() -> str:
+    """Return the host name of a remote Docker daemon, or an empty string."""
+    return await docker_host() or ""
+
+
 async def docker_host() -> str | None:
     """Return the host name of the Docker daemon, without contacting it.
 
@@ -80,7 +84,7 @@ async def docker_address() -> str:
         answer = await query_tool("docker", "context", "inspect")
         return str(parse_json_output(answer.text)[0]["Endpoints"]["docker"]["Host"])
     except (ToolQueryError, ValueError, LookupError, TypeError):
-        return os.environ.get("DOCKER_HOST", "") or DEFAULT_ADDRESS
+        return identity.own_variable("DOCKER_HOST") or DEFAULT_ADDRESS
 
 
 async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
@@ -121,7 +125,7 @@ def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
         state = container.get("State", {})
         if not state.get("Pid"):
             continue
-        is_new = time.time() * 1_000 - unix_ms(str(state.get("StartedAt"))) < OPENS_PORT_MS
+        is_new = clock.time_s() * 1_000 - unix_ms(str(state.get("StartedAt"))) < OPENS_PORT_MS
         mode = str((container.get("HostConfig") or {}).get("NetworkMode"))
         listens = None if mode.startswith(("host", "container:")) else _listens(state["Pid"])
         if listens or (listens is not None and not is_new):
@@ -143,9 +147,8 @@ def _listens(pid: int) -> bool | None:
 
 
 def _unix_sockets(pid: int) -> list[list[str]]:
-    with Path(f"/proc/{pid}/net/unix").open(errors="replace") as file:
-        rows = (line.split() for line in islice(file, MAX_SOCKETS))
-        return [it for it in rows if len(it) > 3]
+    table = files.read_bytes(proc_path(pid, "net/unix"), MAX_PROC_BYTES).decode(errors="replace")
+    return [it for it in map(str.split, table.splitlines()[:MAX_SOCKETS]) if len(it) > 3]
 
 
 def _is_local_process(container: dict[str, Any]) -> bool:
@@ -154,7 +157,4 @@ def _is_local_process(container: dict[str, Any]) -> bool:
     It is not if Docker runs in a VM.
     """
     pid, name = container.get("State", {}).get("Pid"), str(container.get("Id") or "")
-    try:
-        return bool(name) and name in Path(f"/proc/{pid}/cgroup").read_text(errors="replace")
-    except OSError:
-        return False
+    return bool(name) and name in proc_text(str(pid), "cgroup")

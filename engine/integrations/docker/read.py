@@ -1,15 +1,14 @@
 """Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
 
-import os
-import pwd
-import time
 from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
 from engine.core.lifecycle import ActionHold
+from engine.host import clock, identity
 from engine.host.halted import is_halted
-from engine.host.procfs import PROC
+from engine.host.processes import proc_text
+from engine.host.readings import reading
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.replicas import (
     current,
@@ -33,6 +32,7 @@ from engine.integrations.docker.state import (
     unix_ms,
 )
 from engine.platforms import tools
+from engine.platforms.accounts import user_name
 from engine.platforms.custom_parameters import replicas_parameter
 from engine.platforms.discovered import UNREACHABLE
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
@@ -56,6 +56,7 @@ EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""
 _PODMAN_EVENTS = ("died", "remove")
 """Podman's names for the ``die`` and ``destroy`` events."""
+_EXITS = ("die", "died", "oom", "stop")
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
     "health_status",
@@ -107,7 +108,7 @@ class ContainerReader:
         others = [it for project in projects for it in in_project(listed, project)]
         everything = {it.id: it for it in await inspect_containers((*wanted, *others))}
         found = {it: everything[it] for it in wanted if it in everything}
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = clock.time_ns() // 1_000_000
         busy = deploying(everything.values(), now_ms)
         self._remember(everything, listed, now_ms)
         self._ends = {name: end for name, end in self._ends.items() if name in found}
@@ -154,27 +155,26 @@ class ContainerReader:
         known, end = self._ends.get(container.id, ("", ContainerExit()))
         if known == run:
             return end
-        filters = (
-            f"container={container.id}",
-            "event=die",
-            "event=died",
-            "event=oom",
-            "event=stop",
-        )
-        now_s = time.time()
-        # Docker rounds "0s" down to a full second, which may exclude the exit event.
-        span = ("--since", "24h", "--until", f"{now_s:.6f}")
-        said = await tools.tool_stdout(
-            (
-                *("docker", "events", *span, "--format", "{{json .}}"),
-                *(word for one in filters for word in ("--filter", one)),
-            )
-        )
-        end = parse_exit_events(said)
+        now_s = clock.time_s()
+        end = parse_exit_events(await _exit_events(container.id))
         ended_ms = unix_ms(container.state.finished_at)
         if container.alive or now_s * 1_000 - ended_ms > EXIT_EVENTS_DELAY_MS:
             self._ends[container.id] = (run, end)
         return end
+
+
+@reading("docker.exit_events", classes=(StateUnavailableError,))
+async def _exit_events(container: str) -> str:
+    """Return the events of a container's exits in the last 24 hours, as lines of JSON."""
+    filters = (f"container={container}", *(f"event={it}" for it in _EXITS))
+    # Docker rounds "0s" down to a full second, which may exclude the exit event.
+    span = ("--since", "24h", "--until", f"{clock.time_s():.6f}")
+    return await tools.tool_stdout(
+        (
+            *("docker", "events", *span, "--format", "{{json .}}"),
+            *(word for one in filters for word in ("--filter", one)),
+        )
+    )
 
 
 async def containers_of(binding: Docker | Compose) -> list[DockerContainer]:
@@ -217,12 +217,7 @@ def is_container_halted(container: DockerContainer) -> bool:
 def is_local(container: DockerContainer) -> bool:
     """Check whether a container runs on this machine, so that its process ID is valid here."""
     pid = container.state.pid
-    if not container.alive or not pid:
-        return False
-    try:
-        return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")
-    except OSError:
-        return False
+    return bool(container.alive and pid) and container.id in proc_text(pid, "cgroup")
 
 
 async def list_containers() -> str:
@@ -268,7 +263,7 @@ def start_line(address: str) -> str:
 
 def _remedy(why: str) -> str:
     if "permission denied" in why:
-        return f"sudo usermod --append --groups docker {pwd.getpwuid(os.geteuid()).pw_name}"
+        return f"sudo usermod --append --groups docker {user_name(identity.own_uid())}"
     is_down = any(word in why for word in UNREACHABLE)
     return start_line(why) if is_down else "docker ps"
 

@@ -17,6 +17,7 @@ _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
 class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
     """The settings that map a service to a Kubernetes workload."""
 
+    is_in_cluster: ClassVar[bool] = True
     uses_host_packages: ClassVar[bool] = False
 
     context: str

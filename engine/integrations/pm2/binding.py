@@ -12,6 +12,8 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
     """An application of a PM2 daemon on this machine, with all its instances."""
 
     keeps_log: ClassVar[bool] = False
+    is_personal: ClassVar[bool] = True
+    has_logs_when_stopped: ClassVar[bool] = True
 
     app: str
     """The name that ``pm2 list`` shows."""

@@ -11,6 +11,9 @@ import struct
 
 import msgspec
 
+from engine.host import files
+from engine.host.processes import proc_path
+from engine.host.readings import reading
 from engine.integrations.pm2.binding import pm2_line
 from engine.integrations.pm2.state import Pm2Instance
 from engine.platforms.accounts import account_of, may_report
@@ -34,7 +37,7 @@ class _Reply(msgspec.Struct):
 def daemon_started_ns(home: str) -> int:
     """Return when the daemon created its socket, which identifies the daemon, or 0 without one."""
     try:
-        return os.lstat(f"{home}/rpc.sock").st_mtime_ns
+        return files.status(f"{home}/rpc.sock", follow=False).st_mtime_ns
     except OSError:
         return 0
 
@@ -45,11 +48,7 @@ async def list_applications(user: str, home: str) -> dict[str, list[Pm2Instance]
     Raises:
         StateUnavailableError: The daemon is not running or does not respond.
     """
-    reply = await call_pm2(user, home, "getMonitorData", {})
-    try:
-        instances = msgspec.json.decode(reply, type=list[Pm2Instance], strict=False)
-    except ValueError:
-        raise StateUnavailableError("PM2 returned an invalid list of applications") from None
+    instances = await _list_instances(user, home)
     uid, found = account_of(user).pw_uid, dict[str, list[Pm2Instance]]()
     for it in instances:
         is_foreign = it.is_running and not may_report(uid, it.pid or 0)
@@ -60,6 +59,16 @@ async def list_applications(user: str, home: str) -> dict[str, list[Pm2Instance]
         name: [it for it in rows if isinstance(it.pm_id, int)] or rows
         for name, rows in found.items()
     }
+
+
+# Only the decoded fields are returned, because the reply has the environment of each application.
+@reading("pm2.instances", classes=(DaemonDownError, StateUnavailableError))
+async def _list_instances(user: str, home: str) -> list[Pm2Instance]:
+    reply = await call_pm2(user, home, "getMonitorData", {})
+    try:
+        return msgspec.json.decode(reply, type=list[Pm2Instance], strict=False)
+    except ValueError:
+        raise StateUnavailableError("PM2 returned an invalid list of applications") from None
 
 
 async def call_pm2(
@@ -96,7 +105,7 @@ async def _exchange(uid: int, home: str, request: bytes) -> bytes:
     try:
         if uid not in (0, os.fstat(pinned).st_uid):
             raise PermissionError("its socket belongs to another user")
-        reader, writer = await asyncio.open_unix_connection(f"/proc/self/fd/{pinned}")
+        reader, writer = await asyncio.open_unix_connection(proc_path("self", f"fd/{pinned}"))
     finally:
         os.close(pinned)
     try:

@@ -9,10 +9,11 @@ from pathlib import Path
 import msgspec
 
 from engine.changes.host.unit_files import parse_unit
-from engine.changes.read.host.processes import parent_of
-from engine.checks.host.read import proc
 from engine.core.io.service_files import read_end
 from engine.core.lifecycle import OrchestratorPhase
+from engine.host import files
+from engine.host.processes import parent_of
+from engine.host.readings import reading
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import (
     MAX_REPLY_BYTES,
@@ -53,8 +54,8 @@ def questions(
 
 def _daemons() -> Iterator[tuple[str, str]]:
     """Yield the home and the user of each daemon."""
-    for unit in ENABLED_UNITS.glob("pm2*.service"):
-        launch = parse_unit(unit.name, [proc.read(str(unit))], "")
+    for unit in map(Path, files.glob(ENABLED_UNITS / "pm2*.service")):
+        launch = parse_unit(unit.name, [files.read_text(unit)], "")
         if home := launch.variables.get("PM2_HOME"):
             yield os.path.normpath(home), launch.user or "root"
     for path in map(Path, HostSockets().unix_listeners.values()):
@@ -62,9 +63,9 @@ def _daemons() -> Iterator[tuple[str, str]]:
             if (
                 path.name == "rpc.sock"
                 and path.is_absolute()
-                and path.with_name("pm2.pid").exists()
+                and files.exists(path.with_name("pm2.pid"))
             ):
-                yield str(path.parent), user_name(path.lstat().st_uid)
+                yield str(path.parent), user_name(files.status(path, follow=False).st_uid)
 
 
 async def find_applications(user: str, home: str) -> DiscoveryResult:
@@ -144,9 +145,12 @@ async def is_deleted(binding: Pm2, listed_by_ns: int) -> bool:
     if any(in_namespace(it.get(binding.app, ()), binding.namespace) for it in lists):
         return False
     started_ns = daemon_started_ns(home)
-    return started_ns == listed_by_ns or os.lstat(f"{home}/dump.pm2").st_mtime_ns > started_ns
+    if started_ns == listed_by_ns:
+        return True
+    return files.status(f"{home}/dump.pm2", follow=False).st_mtime_ns > started_ns
 
 
+@reading("pm2.saved")
 def _saved_applications(home: str) -> dict[str, list[Pm2Instance]]:
     dump, found = read_end(f"{home}/dump.pm2", MAX_REPLY_BYTES), dict[str, list[Pm2Instance]]()
     with suppress(ValueError, RecursionError):  # Then PM2 would start nothing either.
@@ -170,6 +174,6 @@ def _logs(instances: Sequence[Pm2Instance], uid: int) -> Iterator[str]:
         path for it in instances for path in (it.env.pm_err_log_path, it.env.pm_out_log_path)
     ):
         with suppress(OSError, ValueError):
-            is_file = path.startswith("/") and not path.startswith("/dev/") and Path(path).is_file()
-            if is_file and uid in (0, Path(path).stat().st_uid):
+            is_file = path.startswith("/") and not path.startswith("/dev/") and files.is_file(path)
+            if is_file and uid in (0, files.status(path).st_uid):
                 yield path

@@ -1,9 +1,9 @@
 """Reading of the state of PM2 applications, with one request for each daemon."""
 
-import os
 from collections.abc import Mapping, Sequence
 
-from engine.core.io.service_files import read_end
+from engine.host import files
+from engine.host.file_ends import read_end
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import (
     DaemonDownError,
@@ -51,7 +51,7 @@ class ApplicationReader:
             applications = await list_applications(user, home)
         except DaemonDownError:
             # Only an orderly shutdown removes the socket.
-            is_stopped = self._has_responded and not os.path.lexists(f"{home}/rpc.sock")
+            is_stopped = self._has_responded and not files.exists(f"{home}/rpc.sock", follow=False)
             down = ObservedState(False, exit="PM2 is not running", on_purpose=is_stopped)
             self._stopped = set(bindings if is_stopped else ())
             return dict.fromkeys(bindings, down)

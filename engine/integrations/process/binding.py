@@ -14,6 +14,7 @@ class UnmanagedProcess(OrchestratorBinding, frozen=True, forbid_unknown_fields=T
     """A process that was started by hand or by cron. It must match every field that is set."""
 
     keeps_log: ClassVar[bool] = False
+    is_personal: ClassVar[bool] = True
     is_monitored_only: ClassVar[bool] = True
 
     program: str

@@ -4,7 +4,6 @@ import asyncio
 import os
 import re
 import termios
-import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import PurePath
@@ -12,9 +11,11 @@ from pathlib import PurePath
 import msgspec
 
 from engine.changes.host.servers import is_general_program, server_of
-from engine.changes.read.host.processes import Process, parent_of, read_process
-from engine.checks.host.read import proc
+from engine.changes.read.host.processes import Process, read_process
+from engine.host import clock, files, kernel
+from engine.host.processes import all_pids, parent_of, proc_link, proc_text
 from engine.host.procfs import read_process_stat
+from engine.host.readings import reading
 from engine.integrations.process.binding import UnmanagedProcess
 from engine.integrations.process.identity import identity_of, program_of, script_of
 from engine.integrations.process.read import MAX_PROCESSES
@@ -57,8 +58,8 @@ def questions(
     _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the query that inspects all processes that this user can see."""
-    pids = filter(_is_unmanaged, map(int, proc.entries("/proc", MAX_PROCESSES)))
-    return [asyncio.to_thread(find_processes, pids, time.time_ns() // 1_000_000)]
+    pids = filter(_is_unmanaged, all_pids(MAX_PROCESSES))
+    return [asyncio.to_thread(find_processes, pids, clock.time_ns() // 1_000_000)]
 
 
 def find_processes(pids: Iterable[int], now_ms: int) -> DiscoveryResult:
@@ -90,7 +91,7 @@ def find_processes(pids: Iterable[int], now_ms: int) -> DiscoveryResult:
 
 def _is_unmanaged(pid: int) -> bool:
     """Check that a process is in no container, and in no unit other than one like cron or sshd."""
-    if pid == 1 or proc.link(f"/proc/{pid}/ns/pid") != proc.link("/proc/self/ns/pid"):
+    if pid == 1 or proc_link(pid, "ns/pid") != proc_link("self", "ns/pid"):
         return False
     group = _group_of(pid)
     if group == _group_of(1):
@@ -98,12 +99,12 @@ def _is_unmanaged(pid: int) -> bool:
     units = [it for it in group.split("/") if it.endswith((".service", ".scope"))]
     if units and units[-1].endswith(".service"):
         is_launcher = selection.LAUNCHERS.fullmatch(selection.stem_of(units[-1]))
-        return bool(is_launcher) and program_of(proc.link(f"/proc/{pid}/exe")) != "sshd"
+        return bool(is_launcher) and program_of(proc_link(pid, "exe")) != "sshd"
     return "init.scope" not in units and not _CONTAINER_GROUP.search(group)
 
 
 def _group_of(pid: int) -> str:
-    text = proc.read(f"/proc/{pid}/cgroup")
+    text = proc_text(pid, "cgroup")
     groups: list[str] = re.findall(r"^\d+:(?:name=systemd)?:(.*)", text, re.MULTILINE)
     return max(groups, key=len, default="")
 
@@ -124,8 +125,8 @@ def _is_manager(process: Process) -> bool:
 
 def _is_product(process: Process) -> bool:
     script = script_of(process)
-    is_checkout = script.endswith("/main.py") and os.path.lexists(
-        f"{script[:-7]}incident_commander.py"
+    is_checkout = script.endswith("/main.py") and files.exists(
+        f"{script[:-7]}incident_commander.py", follow=False
     )
     return is_checkout or PurePath(script).stem in ("incident-commander", "incident_commander")
 
@@ -143,10 +144,10 @@ def _is_worker(lineage: Sequence[Process], uses: Mapping[int, SocketUse]) -> boo
 
 def _is_fixed(port: int, process: Process) -> bool:
     """Check whether somebody chose a port, and not the kernel."""
-    low, high = (proc.number("/proc/sys/net/ipv4/ip_local_port_range", it) for it in (0, 1))
+    low, high = (kernel.number("sys/net/ipv4/ip_local_port_range", it) for it in (0, 1))
     if not low <= port <= high or server_of(process.executable) or kind_of(process.executable)[1]:
         return True
-    settings = " ".join((*process.words, proc.read(f"/proc/{process.pid}/environ")))
+    settings = " ".join((*process.words, proc_text(process.pid, "environ")))
     return re.search(rf"\b{port}\b", settings) is not None
 
 
@@ -173,9 +174,10 @@ def _reason_to_omit(lineage: Sequence[Process], use: SocketUse, port: int, now_m
     return SHORT_LIVED if now_ms - process.started_ms < min_age_ms else ""
 
 
+@reading("process.has_prompt")
 def _has_prompt(pid: int) -> bool:
     """Check whether a process is in the foreground of a terminal and reads single keys, as a REPL does."""
-    terminal = proc.link(f"/proc/{pid}/fd/0")
+    terminal = proc_link(pid, "fd/0")
     stat = read_process_stat(pid)
     with suppress(OSError, termios.error):
         if stat and stat.is_foreground and re.fullmatch(r"/dev/pts/\d+", terminal):

@@ -7,6 +7,7 @@ from pathlib import PurePath
 
 from engine.changes.host.servers import is_general_program
 from engine.changes.read.host.processes import Process
+from engine.host import files
 from engine.integrations.process.binding import UnmanagedProcess
 from engine.platforms.accounts import user_name
 from engine.platforms.discovered import one_line
@@ -29,7 +30,7 @@ def script_of(process: Process) -> str:
         if before == "-m" and program_of(process.executable) in ("python", "pypy"):
             return word
         path = os.path.normpath(PurePath(process.directory, word))
-        if os.path.isfile(path):  # noqa: PTH113 -- Path raises for a long argument.
+        if files.is_file(path):
             return path
     return ""
 

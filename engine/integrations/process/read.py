@@ -1,14 +1,13 @@
 """Finds the processes of services that no manager owns, also after somebody has restarted them."""
 
 import asyncio
-import os
-import time
 from collections.abc import Mapping, Sequence
 
 from engine.changes.read.host.processes import read_process, started_ms
-from engine.checks.host.read import proc
 from engine.core.procfs.stat import ProcessStat
-from engine.host.processes import socket_inodes
+from engine.host import clock
+from engine.host.identity import own_uid
+from engine.host.processes import all_pids, proc_link, socket_inodes
 from engine.host.procfs import read_process_stat
 from engine.integrations.process.binding import UnmanagedProcess
 from engine.integrations.process.identity import identity_of, program_of
@@ -40,8 +39,8 @@ class ProcessReader:
         """Return the current state of each service in ``bindings``."""
         for name in bindings:
             self._known[name] = list(filter(_is_running, self._known.get(name, ())))
-        if is_due := time.monotonic() >= self._search_due_s:
-            self._search_due_s = time.monotonic() + SEARCH_INTERVAL_S
+        if is_due := clock.monotonic_s() >= self._search_due_s:
+            self._search_due_s = clock.monotonic_s() + SEARCH_INTERVAL_S
         if wanted := {name: it for name, it in bindings.items() if is_due or not self._known[name]}:
             found = await asyncio.to_thread(_search, wanted)
             # A process still counts after it has changed its title or its directory.
@@ -56,8 +55,8 @@ def _is_running(known: ProcessStat) -> bool:
 
 def _search(bindings: Mapping[str, UnmanagedProcess]) -> dict[str, list[ProcessStat]]:
     sockets, by_program = HostSockets(), dict[str, list[int]]()
-    for pid in proc.entries("/proc", MAX_PROCESSES):
-        by_program.setdefault(program_of(proc.link(f"/proc/{pid}/exe")), []).append(int(pid))
+    for pid in all_pids(MAX_PROCESSES):
+        by_program.setdefault(program_of(proc_link(pid, "exe")), []).append(pid)
     return {
         name: main_processes(
             [
@@ -92,6 +91,6 @@ def _state(
         pids = tuple(it.pid for it in mains)
         run = f"{pids[0]} {mains[0].start_ticks}"
         return ObservedState(True, run, pids[0], started_ms(pids[0]), processes=pids)
-    if os.geteuid() and binding.user not in ("", user_name(os.geteuid())):
+    if own_uid() and binding.user not in ("", user_name(own_uid())):
         return StateUnavailableError(f"only root can inspect the processes of {binding.user}")
     return ObservedState(False, exit="the process is gone")

@@ -1,19 +1,20 @@
 """A supervisord client: XML-RPC over a Unix socket, with one request per connection."""
 
 import asyncio
-import os
-import pwd
 import shlex
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 from xml.parsers.expat import ExpatError
-from xmlrpc.client import dumps, loads
+from xmlrpc.client import Fault, dumps, loads
 
 import aiohttp
 
 from engine.core.io.http_body import read_up_to
+from engine.host import files, identity
+from engine.host.readings import reading
 from engine.integrations.supervisord.binding import Supervisord
+from engine.platforms.accounts import user_name
 from engine.platforms.observed_state import StateUnavailableError
 
 __all__ = ["MAX_ANSWER_BYTES", "call_supervisord", "parse_rpc_response"]
@@ -23,6 +24,11 @@ MAX_ANSWER_BYTES = 2 << 20
 """Enough for a thousand programs with all their settings."""
 
 
+@reading(
+    "supervisord.call",
+    key=lambda binding, method, *of, **_: [binding.socket, method, *of],
+    classes=(Fault, StateUnavailableError),
+)
 async def call_supervisord(
     binding: Supervisord, method: str, *of: str | bool | int, within_s: float = REQUEST_TIMEOUT_S
 ) -> Any:  # noqa: ANN401 -- as XML-RPC has it
@@ -86,7 +92,7 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
     number = error.errno if isinstance(error, OSError) else None
     path = binding.socket
     if isinstance(error, PermissionError) or number in {1, 13}:
-        who = pwd.getpwuid(os.geteuid()).pw_name
+        who = user_name(identity.own_uid())
         why = (
             f"{path}: permission denied; supervisord recreates its socket at each start, so for a "
             f"permanent fix, set chmod=0770 and chown=OWNER:GROUP in [unix_http_server], with a group of {who}"
@@ -94,7 +100,7 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
         return StateUnavailableError(
             why, shlex.join(("sudo", "setfacl", "-m", f"u:{who}:rw", path))
         )
-    if not Path(path).exists():
+    if not files.exists(path):
         return StateUnavailableError(f"{path}: no such socket", "sudo systemctl start supervisor")
     return StateUnavailableError(
         f"{path}: cannot connect: {error}", "sudo systemctl restart supervisor"
@@ -103,8 +109,8 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
 
 def _password(path: Path) -> str:
     try:
-        mode = path.stat().st_mode & 0o777
-        password = path.read_text(encoding="utf-8-sig").strip("\r\n")
+        mode = files.status(path).st_mode & 0o777
+        password = files.read_bytes(path).decode("utf-8-sig").strip("\r\n")
     except (OSError, UnicodeDecodeError) as error:
         raise StateUnavailableError(
             f"{path}: cannot read the password: {error}", f"ls -l {path}"

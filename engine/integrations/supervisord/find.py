@@ -1,10 +1,10 @@
 """Discovery of the programs of every supervisord on this machine."""
 
-import os
 from collections.abc import Awaitable, Callable, Iterator
-from pathlib import Path
 from xmlrpc.client import Fault
 
+from engine.host import files, processes
+from engine.host.readings import reading
 from engine.integrations.supervisord import inventory
 from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.discovered import DiscoveryResult, pluralize
@@ -20,6 +20,8 @@ DEFAULT_SOCKETS = (
 )
 """The socket paths that distributions and the example in supervisord's manual use."""
 NAME = "supervisord"
+MAX_PROCESSES = 65_536
+_PROGRAMS = ("supervisord", "supervisor.supervisord")
 
 
 def questions(
@@ -35,33 +37,27 @@ def questions(
 def sockets() -> tuple[str, ...]:
     """Return the sockets of all visible supervisord processes, and those at the default paths."""
     found = [path for pid in _processes() for path in _listening_paths(pid)]
-    found += [path for path in DEFAULT_SOCKETS if Path(path).is_socket()]
-    return tuple({os.path.realpath(it): it for it in found}.values())
+    found += [path for path in DEFAULT_SOCKETS if files.is_socket(path)]
+    return tuple({files.real_path(it): it for it in found}.values())
 
 
-def _processes() -> Iterator[Path]:
-    for folder in Path("/proc").glob("[0-9]*"):
-        try:
-            words = (folder / "cmdline").read_bytes().split(b"\0")[:4]
-        except OSError:
-            continue
-        if any(
-            word.rpartition(b"/")[2] in {b"supervisord", b"supervisor.supervisord"}
-            for word in words
-        ):
-            yield folder
+# One reading, so that a recording does not get the command line of every process.
+@reading("supervisord.processes")
+def _processes() -> list[int]:
+    return [
+        pid
+        for pid in processes.all_pids(MAX_PROCESSES)
+        if any(word.rpartition("/")[2] in _PROGRAMS for word in processes.arguments_of(pid)[:4])
+    ]
 
 
-def _listening_paths(process: Path) -> Iterator[str]:
+def _listening_paths(pid: int) -> Iterator[str]:
     """Yield the paths of the Unix sockets on which a process listens."""
-    try:
-        held = {os.readlink(it.path) for it in os.scandir(process / "fd")}  # noqa: PTH115
-        table = (process / "net" / "unix").read_text(errors="replace")
-    except OSError:
-        return
+    held = set(map(str, processes.socket_inodes(pid)))
+    table = processes.proc_text(pid, "net/unix") if held else ""
     for line in table.splitlines()[1:]:
         fields = line.split(maxsplit=7)
-        if len(fields) == 8 and f"socket:[{fields[6]}]" in held and fields[7].startswith("/"):
+        if len(fields) == 8 and fields[6] in held and fields[7].startswith("/"):
             # supervisord binds the socket under a temporary name at startup (see its http.py).
             path = fields[7].rpartition(".")
             yield path[0] if path[2].isdigit() else fields[7]

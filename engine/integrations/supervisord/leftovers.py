@@ -9,11 +9,11 @@ import asyncio
 import os
 import signal
 from collections.abc import Container, Iterable, Sequence
-from pathlib import Path
 
 import msgspec
 
 from engine.core.procfs.tcp import TcpState
+from engine.host.processes import socket_inodes
 from engine.host.procfs import read_all_process_stats, read_tcp_sockets
 from engine.platforms.action_context import PastInstance
 from engine.platforms.user_commands import process_start_time
@@ -115,16 +115,5 @@ def _processes(groups: Container[int]) -> list[LocalProcess]:
 
 def _ports_of(pid: int) -> list[int]:
     """Return the TCP ports on which a process listens, as far as they are visible."""
-    try:
-        links = {_target_of(it) for it in Path(f"/proc/{pid}/fd").iterdir()}
-    except OSError:
-        return []
-    listeners = read_tcp_sockets(pid, states={LISTENS})
-    return [it.local_port for it in listeners if f"socket:[{it.inode}]" in links]
-
-
-def _target_of(descriptor: Path) -> str:
-    try:
-        return str(descriptor.readlink())
-    except OSError:
-        return ""  # The descriptor was closed meanwhile.
+    held = socket_inodes(pid)
+    return [it.local_port for it in read_tcp_sockets(pid, states={LISTENS}) if it.inode in held]

@@ -1,6 +1,5 @@
 """Reading of the state of supervisord programs, with one request for all of them."""
 
-import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -9,6 +8,7 @@ from xmlrpc.client import Fault
 from msgspec.structs import replace
 
 from engine.core.lifecycle import Who
+from engine.host import clock
 from engine.host.procfs import read_oom_kills
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.supervisord.client import call_supervisord
@@ -58,7 +58,7 @@ class ProgramReader:
         if not isinstance(infos, list) or not all(isinstance(it, Mapping) for it in infos):
             raise StateUnavailableError(f"{first.socket} returned an invalid supervisord response")
         named = {name: it for it in infos for name in names_of(it)}
-        self._kills.record_count(read_oom_kills(), time.monotonic())
+        self._kills.record_count(read_oom_kills(), clock.monotonic_s())
         states = {
             service: await _state(it, named[it.program])
             if it.program in named

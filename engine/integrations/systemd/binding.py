@@ -2,6 +2,8 @@
 
 import re
 import shlex
+from collections.abc import Sequence
+from typing import ClassVar
 
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding
@@ -19,6 +21,8 @@ def systemctl_of(owner: str) -> tuple[str, ...]:
 
 class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="systemd"):
     """A systemd unit on this machine."""
+
+    has_logs_when_stopped: ClassVar[bool] = True
 
     unit: str
     """The unit name, as shown by ``systemctl status``."""
@@ -53,9 +57,19 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
         return self.systemctl
 
     @property
+    def log_directory(self) -> str:
+        """The name of a system unit, without its suffix."""
+        return "" if self.user else self.unit.removesuffix(".service")
+
+    @property
     def knows_releases(self) -> bool:
         """Whether a ``release_link`` is configured."""
         return bool(self.release_link)
+
+    def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
+        """Return the command that prints the journal of the processes since the boot."""
+        options = ("--boot", "--quiet", "--output=cat", f"--lines={lines}")
+        return ("journalctl", *options, *(f"_PID={it}" for it in pids))
 
     def line_for(self, action: Action) -> str:
         """Return the shell commands for ``action``."""

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from engine.core.procfs.stat import ProcessStat
 from engine.host.procfs import read_process_stat
+from engine.host.readings import reading
 
 MOUNTS = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd")
 MAX_GROUPS = 64
@@ -15,6 +16,7 @@ MAX_PROCESSES = 1_024
 MAX_MAIN_PROCESSES = 32
 
 
+@reading("systemd.group_processes")
 def processes_in(group: str) -> list[int]:
     """Return the processes in the control group ``group`` and below it."""
     found: list[int] = []

@@ -1,12 +1,11 @@
 """Restart of systemd units with ``systemctl``, and rollback through a release symlink."""
 
-import os
-import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 from engine.core.io.files import repoint_link
 from engine.core.types import Action, RestartService
+from engine.host import files, identity
 from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
@@ -40,7 +39,7 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     effect.begin()
     if back is None:
         return (await _systemctl(binding, "restart", effect.begun)).why
-    run, was = await _invocation_id(binding), link.readlink()
+    run, was = await _invocation_id(binding), Path(files.read_link(link))
     try:
         repoint_link(link, back)
     except OSError as error:
@@ -74,7 +73,7 @@ async def _systemctl(
     argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
     said = await tools.run(argv, RESTART_TIMEOUT_S, begun)
     denied = any(word in said.errors.lower() for word in _DENIED)
-    if said.code and denied and not binding.user and os.geteuid() and shutil.which("sudo"):
+    if said.code and denied and not binding.user and identity.own_uid() and files.which("sudo"):
         sudo = ("sudo", "--non-interactive", "systemctl", verb, binding.unit)
         return await tools.run(sudo, RESTART_TIMEOUT_S, begun)
     return said

@@ -4,9 +4,9 @@ import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
-from pathlib import Path
 
-from engine.checks.host.read import proc
+from engine.host import files, identity
+from engine.host.processes import proc_link
 from engine.integrations.systemd import inventory
 from engine.integrations.systemd.binding import systemctl_of
 from engine.integrations.systemd.cgroups import main_processes, processes_in
@@ -35,9 +35,10 @@ def questions(
     """Return the discovery queries: for the system's systemd, this user's and, for root, all users'."""
     facts_of = partial(_facts, HostSockets(), "pm2" in _where.tools)
     found: list[Awaitable[DiscoveryResult]] = [_units(partial(facts_of, None))]
-    if _has_systemd(tools.environment()["XDG_RUNTIME_DIR"]):
-        found.append(_user_units("", partial(facts_of, os.geteuid())))
-    for uid in map(int, proc.entries("/run/user", MAX_USERS) if os.geteuid() == 0 else ()):
+    if _has_systemd(tools.runtime_directory()):
+        found.append(_user_units("", partial(facts_of, identity.own_uid())))
+    users = files.names("/run/user", MAX_USERS) if identity.is_root() else []
+    for uid in map(int, filter(str.isdecimal, users)):
         if uid and _has_systemd(f"/run/user/{uid}"):
             owner = name if USER_NAME.fullmatch(name := user_name(uid)) else str(uid)
             found.append(_user_units(owner, partial(facts_of, uid)))
@@ -45,7 +46,7 @@ def questions(
 
 
 def _has_systemd(runtime_directory: str) -> bool:
-    return os.path.lexists(f"{runtime_directory}/systemd/private")
+    return files.exists(f"{runtime_directory}/systemd/private", follow=False)
 
 
 def _facts(sockets: HostSockets, finds_pm2: bool, uid: int | None, unit: Unit) -> UnitFacts:
@@ -57,8 +58,8 @@ def _facts(sockets: HostSockets, finds_pm2: bool, uid: int | None, unit: Unit) -
         pids=tuple(it for it in mains if may_report(uid or 0, it)),
         sockets=sockets.use_of(members or mains),
         package=package_of(definition_of(unit)),
-        is_hidden=bool(os.geteuid() and members and not proc.link(f"/proc/{members[0]}/exe")),
-        is_manager=finds_pm2 and pid_file == "pm2.pid" and os.access(pm2_home, os.W_OK),
+        is_hidden=bool(identity.own_uid() and members and not proc_link(members[0], "exe")),
+        is_manager=finds_pm2 and pid_file == "pm2.pid" and files.is_accessible(pm2_home, os.W_OK),
         is_user_unit=uid is not None,
     )
 
@@ -72,7 +73,7 @@ async def _units(facts_of: Callable[[Unit], UnitFacts]) -> DiscoveryResult:
     except ToolQueryError as error:
         return DiscoveryResult("systemd", False, str(error), "systemctl status")
     if answer.code or not answer.text.strip():
-        if not Path("/run/systemd/system").is_dir():
+        if not files.is_directory("/run/systemd/system"):
             return DiscoveryResult("systemd", False, "not running on this machine")
         return DiscoveryResult("systemd", False, "not accessible to this user", "systemctl status")
     services, omissions = await asyncio.to_thread(inventory.select_units, answer.text, facts_of)

@@ -1,12 +1,12 @@
 """Reading of the state of all systemd units in one ``systemctl`` call."""
 
-import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.host import clock
 from engine.host.procfs import ticks_per_second
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.cgroups import main_processes, processes_in
@@ -67,7 +67,7 @@ class UnitReader:
         if len(shown) != len(units):
             raise StateUnavailableError("systemctl returned different units than were requested")
         down = await _triggers_down(systemctl, shown)
-        booted_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
+        booted_ms = (clock.time_ns() - clock.monotonic_ns()) // 1_000_000
         found: dict[str, ObservedState | StateUnavailableError] = {}
         for (service, binding), properties in zip(bindings.items(), shown, strict=True):
             try:
