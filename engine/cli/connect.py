@@ -298,8 +298,8 @@ async def discovery_scope(
     """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
     from engine.integrations.docker.find import docker_host
     from engine.integrations.kubernetes.find import kubernetes_context
-    from engine.integrations.kubernetes.inventory import is_local_host
     from engine.platforms.discovery_options import PROMETHEUS, DiscoveryOptions
+    from engine.platforms.names import is_local_host
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(

@@ -7,6 +7,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from engine.cli import CommandError
+from engine.host.processes import proc_path
 from engine.integrations.docker.inventory import OWN_LABEL
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
@@ -19,7 +20,7 @@ __all__ = [
     "own_container_id",
 ]
 
-MOUNTS = Path("/proc/self/mountinfo")
+MOUNTS = Path(proc_path("self", "mountinfo"))
 _OWN_ID = re.compile(r"/([0-9a-f]{64})/(?:userdata/)?hostname /etc/hostname ")
 """Finds the container ID in the /etc/hostname mount, which Docker and Podman add even with the host's name."""
 DOCKER_RUN_OPTIONS = '--network host --volume /var/run/docker.sock:/var/run/docker.sock --volume "$PWD:/here" --workdir /here'

@@ -26,10 +26,9 @@ from engine.core.types import (
     ServiceName,
     WorkloadsChanged,
 )
-from engine.integrations.docker.binding import Docker
-from engine.integrations.process.binding import UnmanagedProcess
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
-from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
+from engine.remediation.resources.bindings import Binding, has_no_manager
 from engine.topology.model import Connection, Omission, Provenance
 from engine.topology.references import References
 
@@ -204,7 +203,7 @@ class HostDifferences:
 
 
 def _is_defined(binding: Binding | None) -> bool:
-    return isinstance(binding, Systemd | Supervisord)
+    return isinstance(binding, OrchestratorBinding) and binding.outlives_process
 
 
 def _join_wait_s(workload: str, scan: HostScan, references: References | None) -> float:
@@ -238,12 +237,14 @@ def _needed(
     """Return the missing services whose absence is an outage. Without a map, that is every process."""
     resources = with_discovered_workloads(settings, fleet).resources
     bindings = {str(it.service): resources.get(it.service) for it in missing}
-    ended = {name for name, it in bindings.items() if isinstance(it, UnmanagedProcess)}
+    ended = {name for name, it in bindings.items() if has_no_manager(it)}
     if references is None:
         return ended
     # A crash or a failed deployment is enough to make a process or a plain container vanish.
     deleted = [
-        name for name, it in bindings.items() if not isinstance(it, UnmanagedProcess | Docker)
+        name
+        for name, it in bindings.items()
+        if not (isinstance(it, OrchestratorBinding) and it.vanishes_on_crash)
     ]
     return references.needed(bindings, deleted=deleted, ended=ended)
 
@@ -267,7 +268,7 @@ def _removals(
         is_discovered = spec.found is not None and spec.name not in settings.resources
         if is_discovered and (binding is None or config.leaves_out(binding, spec.name, shown)):
             yield removal, 0.0
-        elif isinstance(binding, UnmanagedProcess) and not is_discovered:
+        elif has_no_manager(binding) and not is_discovered:
             continue  # The end of a process proves no intent, and the user expects this one to run.
         elif spec.workload in scan.gone:
             yield removal, UNDEFINED_FOR_S if _is_defined(binding) else REMOVE_AFTER_S

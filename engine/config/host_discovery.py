@@ -7,6 +7,7 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
+from engine.config.host_services import host_service
 from engine.consensus.cluster.fleet_manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.core.codec import digest_of, encode
 from engine.platforms.base_binding import (
@@ -14,10 +15,12 @@ from engine.platforms.base_binding import (
     OrchestratorBinding,
     fields_of,
 )
-from engine.platforms.registry import ORCHESTRATORS
-from engine.remediation.resources.bindings import Binding, Supervisord, Systemd
+from engine.platforms.registry import ORCHESTRATORS, binding_types
+from engine.remediation.resources.bindings import Binding
 
-HOST_TOOLS = tuple(it for it in ORCHESTRATORS if it not in ("kubernetes", "command"))
+HOST_TOOLS = tuple(
+    it for it in ORCHESTRATORS if not any(kind.is_in_cluster for kind in binding_types(it))
+)
 MAX_KEY_CHARS = 160
 _OPTIONS = frozenset({*NON_IDENTITY_FIELDS, "release_link", "username", "password_file"})
 """The fields of a resource that only the user's settings may set."""
@@ -52,7 +55,7 @@ class DiscoveryConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return the workload of a resource in the scope, or an empty string for any other."""
         if not isinstance(binding, OrchestratorBinding) or binding.folder not in self.tools:
             return ""
-        if isinstance(binding, Supervisord) and binding.socket not in self.supervisord:
+        if (socket := supervisor_socket(binding)) and socket not in self.supervisord:
             return ""
         return f"{HOST_NAMESPACE}/{resource_key(binding)}"
 
@@ -60,20 +63,25 @@ class DiscoveryConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Check whether the user does not want a service that the settings do not list."""
         if binding is not None and resource_key(binding) in self.known:
             return True
-        names = (*names, binding.unit) if isinstance(binding, Systemd) else names
+        hosted = host_service(binding)
+        names = (*names, hosted.unit) if hosted is not None and hosted.unit else names
         return any(fnmatchcase(name, it) for it in self.exclude for name in names)
 
 
 def resource_key(binding: Binding) -> str:
     """Return what identifies a resource whatever its options, such as ``compose/shop/web``."""
-    fields = {key: it for key, it in fields_of(binding).items() if it and key not in _OPTIONS}
-    if isinstance(binding, Systemd):
-        fields["unit"] = binding.unit.removesuffix(".service")
+    named = binding.key_fields if isinstance(binding, OrchestratorBinding) else fields_of(binding)
+    fields = {key: it for key, it in named.items() if it and key not in _OPTIONS}
     parts = (key if it is True else str(it).strip("/") for key, it in fields.items())
     key = quote("/".join(parts), safe="/@:", errors="replace")
     if len(key) > MAX_KEY_CHARS:
         return f"{key[: MAX_KEY_CHARS - 16]}{hashlib.sha256(key.encode()).hexdigest()[:16]}"
     return key
+
+
+def supervisor_socket(binding: Binding | None) -> str:
+    """Return the socket of a service's manager if ``[discovery]`` must list it, or an empty string."""
+    return hosted.supervisor_socket if (hosted := host_service(binding)) else ""
 
 
 def has_options(binding: Binding) -> bool:

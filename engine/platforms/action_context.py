@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.core.integrations import ExtensionPoint
+
 
 class PastInstance(msgspec.Struct, frozen=True):
     """An earlier or current process of a service: its PID and when it was last seen running."""
@@ -28,3 +30,14 @@ class ActionContext(NamedTuple):
     """Call this with the PID of the process that executes the action, so that a restarted actuator can wait for it."""
     runs: Sequence[PastInstance] = ()
     """The service's recent process instances that had a PID, with the live one last."""
+
+
+class LeftoverSearch(NamedTuple):
+    """Finds the children of a service's earlier processes, for an orchestrator that leaves them running."""
+
+    has_leftovers: Callable[[Sequence[PastInstance]], bool]
+    prune_instances: Callable[[Sequence[PastInstance], int], list[PastInstance]]
+    """Trims a history to a maximum length, and keeps the processes whose children still run."""
+
+
+LEFTOVER_SEARCHES = ExtensionPoint[LeftoverSearch]("leftovers")

@@ -1,10 +1,11 @@
 """The base class of bindings, which identify a service in its orchestrator's terms. No I/O."""
 
 from collections.abc import Hashable, Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Literal
 
 import msgspec
 
+from engine.changes.host.launch import HostService
 from engine.core.types import Action, InstanceId, RestartService, ServiceName, SetParameter
 from engine.platforms.custom_parameters import ParameterizedBinding
 
@@ -12,6 +13,9 @@ __all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
 
 NON_IDENTITY_FIELDS = ("dial", "most_replicas")
 """Fields that can change without making the binding refer to a different service."""
+MONITORED_ONLY = "no service manager owns the process, so it is only monitored"
+TOOL_TIMEOUT_S = 180.0
+RECENT_LOG_LINES = 50
 _LEGACY_DEFAULTS = {"kind": "Deployment", "owner": "", "namespace": ""}
 """Fields that were added in a later release, with the value that was implied before."""
 
@@ -55,6 +59,22 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     """Whether any user of the machine can create such a service."""
     has_logs_when_stopped: ClassVar[bool] = False
     """Whether discovery can find the log files of a service that has no process."""
+    definition_noun: ClassVar[str] = ""
+    """What the files that define the service are called, if ``change.py`` has ``activate`` for them."""
+    outlives_process: ClassVar[bool] = False
+    """Whether a definition on disk declares the service, so that it counts even after a crash."""
+    vanishes_on_crash: ClassVar[bool] = False
+    """Whether a crash or a failed deployment can be enough to remove the service."""
+    is_numbered_by_pid: ClassVar[bool] = False
+    """Whether plans refer to a process instance by its process ID."""
+    is_retry_safe: ClassVar[bool] = True
+    """Whether an action that a crash has interrupted may be executed again."""
+    is_stopped_by_scaling: ClassVar[bool] = False
+    """Whether a stopped service has zero replicas, so that a restart does not start it."""
+    has_named_replicas: ClassVar[bool] = False
+    """Whether ``change.py`` can restart and drain single replicas."""
+    command_fields: ClassVar[tuple[str, ...]] = ()
+    """The fields that hold a command as a list of arguments."""
 
     @property
     def folder(self) -> str:
@@ -89,6 +109,42 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         """The maximum number of replicas under overload, or 0 if the service is never scaled."""
         return 0
 
+    @property
+    def cluster_namespace(self) -> str:
+        """The service's namespace in its cluster, or an empty string outside a cluster."""
+        return ""
+
+    @property
+    def commands(self) -> dict[str, tuple[str, ...]]:
+        """The user's own commands, by the names of their fields."""
+        return {it: getattr(self, it) for it in self.command_fields}
+
+    @property
+    def key_fields(self) -> dict[str, Any]:
+        """The fields, with one spelling for names that the orchestrator treats as equal."""
+        return fields_of(self)
+
+    @property
+    def recent_log_line(self) -> str:
+        """The shell command that prints the end of the service's log, or an empty string."""
+        return ""
+
+    def host_service(self, files: tuple[str, ...] = ()) -> HostService | None:
+        """Describe the service for the observers of changes, or return None if they do not cover it."""
+        return None
+
+    def may_reload(self, *, is_root: bool) -> bool:
+        """Check whether the actuator may reload the service instead of restarting it."""
+        return False
+
+    def action_timeout_s(self, action: Action) -> float:
+        """Return how long to wait for the command of ``action`` if a crashed actuator has left it running."""
+        return TOOL_TIMEOUT_S
+
+    def instance_count(self, count: int, *, is_named: bool) -> tuple[str, ...]:
+        """Return what else distinguishes the service's instance number ``count``, besides its ID."""
+        return ()
+
     def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
         """Return the command that prints the last output of the service's local processes, if any does."""
         return ()
@@ -107,6 +163,10 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     def resume_line(self) -> str:
         """The shell command that starts the service after it was stopped on purpose."""
         return self.start_line
+
+    def replica_line(self, verb: Literal["restart", "stop", "start"], replica: str) -> str:
+        """Return the shell command for one replica. Only needed with ``has_named_replicas``."""
+        raise NotImplementedError
 
     def scale_line(self, action: SetParameter) -> str:
         """Return the shell command that changes the number of replicas."""

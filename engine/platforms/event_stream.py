@@ -9,6 +9,7 @@ from contextlib import suppress
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
 from engine.core.process.scheduler import current_scheduler
+from engine.host.identity import own_pid
 from engine.platforms import tools
 
 RESTART_DELAY_S = 5.0
@@ -31,6 +32,7 @@ class EventStream:
     def __init__(self, argv: Sequence[str] = ()) -> None:
         """Use ``argv`` as the watch command. Without one, a poll is due every second."""
         self._argv = argv
+        self._has_watch = bool(argv)
         self._open_since_s: float | None = None
         self._spoken = asyncio.Event()
         self.sees_exits = False
@@ -48,7 +50,7 @@ class EventStream:
 
     async def run(self) -> None:
         """Keep the watch command running until cancelled."""
-        while self._argv:
+        while self._has_watch:
             with suppress(OSError):  # The tool is not installed. The poll reports that.
                 await self._hear()
             await asyncio.sleep(RESTART_DELAY_S)
@@ -61,22 +63,43 @@ class EventStream:
             stderr=asyncio.subprocess.DEVNULL,
             cwd="/",
             env=tools.environment(),
-            preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
+            preexec_fn=normal_priority_hook(die_with_parent_hook(own_pid())),
             start_new_session=True,
         )
         assert process.stdout is not None, "stdout is a pipe"
-        self._open_since_s = asyncio.get_running_loop().time()
         try:
-            while await process.stdout.read(65_536):
-                self._spoken.set()
+            await self._follow(process.stdout)
         finally:
-            self._open_since_s = None
             if process.returncode is None:
                 # Kill the whole group, or a wrapper script would leave the tool running and the
                 # pipe open.
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
+
+    async def _follow(self, events: asyncio.StreamReader) -> None:
+        """Trigger a poll for each change in ``events``, and for their end."""
+        self._open_since_s = asyncio.get_running_loop().time()
+        try:
+            while chunk := await events.read(65_536):
+                if self._is_change(chunk):
+                    self.trigger()
+        finally:
+            if self._hears():
+                self.trigger()
+            self._open_since_s = None
+
+    def _is_change(self, chunk: bytes) -> bool:
+        """Check whether the next bytes of the stream concern a service."""
+        return True
+
+    def _quiet_interval_s(self) -> float:
+        """Return the time between two polls while the stream is connected and shows no change."""
+        return IDLE_POLL_INTERVAL_S
+
+    def trigger(self) -> None:
+        """Make the next poll due."""
+        self._spoken.set()
 
     async def next_look(self, took_s: float = 0.0) -> None:
         """Wait until the next poll is due. ``took_s`` is the duration of the poll that just ended."""
@@ -91,7 +114,7 @@ class EventStream:
             await asyncio.sleep(now_s + pause_s - asyncio.get_running_loop().time())
             return
         await asyncio.sleep(pause_s)
-        patience_s = IDLE_POLL_INTERVAL_S if self._hears() else POLL_INTERVAL_S
+        patience_s = self._quiet_interval_s() if self._hears() else POLL_INTERVAL_S
         with suppress(TimeoutError):
             async with asyncio.timeout(max(0.0, patience_s - pause_s)):
                 await self._spoken.wait()

@@ -1,5 +1,6 @@
 """Validation of resource names, so that no tool misinterprets one. No I/O."""
 
+import ipaddress
 import re
 from typing import Annotated
 
@@ -22,3 +23,11 @@ def check_name(name: str, value: str, pattern: re.Pattern[str], example: str) ->
             f"{name} is {value!r}, which is not a valid name; use the name that the "
             f"orchestrator shows, such as {example!r}"
         )
+
+
+def is_local_host(host: str) -> bool:
+    """Check whether ``host`` is this machine."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host in {"", "localhost"}

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 from engine.core.integrations import import_part, integrations_with
 
 if TYPE_CHECKING:
-    from engine.core.types import Action, SetParameter
+    from engine.core.types import Action, RestartService, SetParameter
     from engine.platforms.action_context import ActionContext
     from engine.platforms.base_binding import OrchestratorBinding
     from engine.platforms.discovered import DiscoveryResult
@@ -22,11 +22,15 @@ if TYPE_CHECKING:
 __all__ = [
     "ORCHESTRATORS",
     "PARTS",
+    "binding_type",
     "binding_types",
+    "binding_types_by_tag",
     "change_module",
     "discovery_module",
+    "has_local_services",
     "logs_module",
     "permissions_module",
+    "replica_module",
     "state_module",
 ]
 
@@ -102,12 +106,68 @@ class ChangeModule(Protocol):
         """
         ...
 
+    async def activate(
+        self,
+        binding: Any,  # noqa: ANN401 -- of its own kind
+        action: "RestartService",
+        effect: "ActionContext",
+        *,
+        has_definition: bool,
+        reloads: bool,
+    ) -> str:
+        """Restart or reload a service whose files were restored. Only needed with ``definition_noun``.
+
+        With ``has_definition``, the orchestrator must first read the service's definition again.
+        """
+        ...
+
     async def replicas(self, binding: Any) -> str:  # noqa: ANN401 -- of its own kind
         """Return the service's current number of replicas. Only needed if the service can be scaled."""
         ...
 
     async def scale(self, binding: Any, action: "SetParameter", effect: "ActionContext") -> str:  # noqa: ANN401
         """Change the number of replicas. Return the failure reason, or an empty string on success."""
+        ...
+
+
+class Replica(Protocol):
+    """One replica of a service, as a fresh reading shows it."""
+
+    @property
+    def replica_name(self) -> str:
+        """The name by which plans refer to the replica."""
+        ...
+
+    @property
+    def is_drained(self) -> bool:
+        """Whether the replica was taken out of rotation."""
+        ...
+
+
+class ReplicaModule(Protocol):
+    """The further interface of ``change.py`` for a binding with ``has_named_replicas``.
+
+    An action returns the failure reason, or an empty string.
+    """
+
+    async def find_replica(self, binding: Any, name: str, started_ms: int) -> Replica | None:  # noqa: ANN401
+        """Return a replica, unless it was removed or has started again since ``started_ms``."""
+        ...
+
+    async def refuse_stop(self, replica: Replica, /) -> None:
+        """Raise ``ActionRefusedError`` if stopping the replica would harm another service."""
+        ...
+
+    async def restart_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+        """Restart the replica."""
+        ...
+
+    async def drain_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+        """Take the replica out of rotation."""
+        ...
+
+    async def return_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+        """Put a drained replica back into rotation."""
         ...
 
 
@@ -131,8 +191,13 @@ class LogsModule(Protocol):
 class PermissionsModule(Protocol):
     """The interface of ``rights.py``, which lists the minimal permissions."""
 
-    def rights(self, bindings: Sequence[Any], user: str) -> "Iterable[RequiredPermission]":
-        """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``."""
+    def rights(
+        self, bindings: Sequence[Any], user: str, watched: Sequence[Any] = ...
+    ) -> "Iterable[RequiredPermission]":
+        """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``.
+
+        Only an orchestrator with ``is_in_cluster`` gets ``watched``, the settings of its namespaces.
+        """
         ...
 
 
@@ -179,6 +244,11 @@ def state_module(binding: "OrchestratorBinding") -> StateModule:
 def change_module(binding: "OrchestratorBinding") -> ChangeModule:
     """Return the module that executes actions on ``binding``."""
     return cast(ChangeModule, _part(binding.folder, "change"))
+
+
+def replica_module(binding: "OrchestratorBinding") -> ReplicaModule:
+    """Return the module that executes actions on single replicas of ``binding``."""
+    return cast(ReplicaModule, _part(binding.folder, "change"))
 
 
 def logs_module(binding: "OrchestratorBinding") -> LogsModule:

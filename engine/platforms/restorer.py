@@ -1,10 +1,11 @@
 """The interface through which an orchestrator restores the parts of a service that it owns."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from engine.changes.observer import Part
+from engine.core.integrations import ExtensionPoint
 from engine.platforms.action_context import ActionContext
 
 
@@ -50,3 +51,7 @@ class Restorer(ABC):
         Raises:
             ActionRefusedError: The action was refused, and this restorer changed nothing.
         """
+
+
+RESTORERS = ExtensionPoint[Callable[[Mapping[str, Any]], Restorer]]("restorer")
+"""Each creates an orchestrator's restorer from that orchestrator's bindings, by service."""

@@ -19,10 +19,7 @@ import structlog
 from engine.core.process.priority import normal_priority_hook
 from engine.host import files, identity, kernel
 from engine.host.procfs import read_boot_time_s, read_process_stat, ticks_per_second
-from engine.integrations.command.binding import CommandBinding
 from engine.platforms.command_safety import objection_to
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.status_parsing import pid_in, state_from_command
 
 MAX_OUTPUT_BYTES = 16_384
 KILL_GRACE_S = 2.0
@@ -34,23 +31,6 @@ log = structlog.get_logger()
 
 class CommandTimeoutError(TimeoutError):
     """A command timed out and was killed together with its process group."""
-
-
-async def look(binding: CommandBinding) -> ObservedState:
-    """Run the status command and return the service's state.
-
-    Raises:
-        StateUnavailableError: The command may not be run, timed out, or gave no usable result.
-    """
-    try:
-        code, output = await capture_output(binding.status, binding.limits.status)
-    except CommandTimeoutError as error:
-        raise StateUnavailableError(str(error), f"time {' '.join(binding.status)}") from None
-    except OSError as error:
-        why, _, mend = str(error).partition("; run: ")
-        raise StateUnavailableError(why, mend) from None
-    pid = pid_in(output)
-    return state_from_command(code, output, {pid: process_start_time(pid)} if pid else {})
 
 
 async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:

@@ -1,24 +1,21 @@
-"""Following of journald and container logs through external commands.
+"""Following of logs through external commands.
 
-There is one ``journalctl`` process for all units, and one ``docker logs`` or ``kubectl logs``
-process per service. A command that exits, as it does when its container stops, is restarted from
+A command that exits, as it does when its container stops, is restarted from
 where it left off.
 """
 
 import asyncio
-import os
-import re
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Protocol
+from typing import Any, Protocol
 
 from engine.core.clock import Clock
+from engine.core.integrations import ExtensionPoint
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
-from engine.integrations.docker.logs import docker_logs
-from engine.integrations.kubernetes.logs import kubectl_logs
-from engine.integrations.systemd.logs import journalctl
+from engine.host.identity import own_pid
+from engine.platforms.log_tools import LOG_TOOLS, LogTool
 from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.logs import LineAssembler
 
@@ -26,14 +23,9 @@ __all__ = [
     "Argv",
     "CommandLog",
     "CommandOutput",
-    "JournalFollower",
-    "JournalUnit",
     "LogOpener",
     "command_output",
-    "docker_logs",
     "fixed_command",
-    "journalctl",
-    "kubectl_logs",
 ]
 
 MAX_WAITING = 10_000
@@ -46,24 +38,7 @@ STEADY_S = 60.0
 
 TOOL_MESSAGE_PREFIX = b"\0"
 """Prefix that marks a line as the tool's own error message, not a log line."""
-SEPARATE_STDERR_TOOLS = frozenset({"kubectl"})
-"""Tools whose stderr contains only their own messages. Others forward the container's stderr."""
 MAX_STDERR_BYTES = 65_536
-HARMLESS_PREFIXES = (b"Found ", b"Default")
-"""Prefixes of kubectl's messages about which pod and container it selected."""
-
-_KNOWN_FAILURES = {
-    b"no such container": "the container does not exist",
-    b"cannot connect to the docker daemon": "the Docker daemon does not respond",
-    b"permission denied while trying to connect": "this user may not use Docker",
-    b"does not support reading": "the container's logging driver does not support reading",
-    b"due to insufficient permissions": "this user may not read the journal",
-    b"no journal files were found": "there is no journal",
-}
-"""The reason for each message that a tool prints among the log's lines, which are never quoted."""
-
-_UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
-"""Matches journald's unit fields only, because quotes inside a message are escaped."""
 
 
 class CommandOutput(Protocol):
@@ -80,6 +55,15 @@ LogOpener = Callable[[int], AbstractAsyncContextManager[CommandOutput]]
 """Opens a log command's output, wherever the command runs. Raises ``OSError`` on failure."""
 
 
+LOG_STREAMS = ExtensionPoint[Callable[[Any, Argv, Callable[[], str] | None], LogOpener | None]](
+    "log_stream"
+)
+"""How an orchestrator opens a service's log without a process, if it can.
+
+Each takes the binding, the command that would follow the log, and the choice of a replica.
+"""
+
+
 def fixed_command(command: Sequence[str]) -> Argv:
     """Return a command builder that always gives the user's ``command``, whatever the start time."""
     return lambda _since_s: command
@@ -94,14 +78,14 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
     Raises:
         OSError: The command cannot be started.
     """
-    is_apart = argv[0] in SEPARATE_STDERR_TOOLS
+    tool = next((it for it in LOG_TOOLS.all.values() if it.program == argv[0]), LogTool(argv[0]))
     try:
         process = await asyncio.create_subprocess_exec(
             *argv,
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE if is_apart else asyncio.subprocess.STDOUT,
-            preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
+            stderr=asyncio.subprocess.PIPE if tool.has_own_stderr else asyncio.subprocess.STDOUT,
+            preexec_fn=normal_priority_hook(die_with_parent_hook(own_pid())),
         )
     except OSError as error:
         raise OSError(f"cannot be started: {error.strerror}; check that it is installed") from None
@@ -109,7 +93,7 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
     printed = (
         _LogOutput(process.stdout)
         if process.stderr is None
-        else _SeparateStderr(_LogOutput(process.stdout), process.stderr)
+        else _SeparateStderr(_LogOutput(process.stdout), process.stderr, tool.harmless_prefixes)
     )
     try:
         yield printed
@@ -135,14 +119,18 @@ def _exit_reason(last_line: bytes) -> str:
     """Return why a command ended, without any content of the log."""
     if last_line.startswith(TOOL_MESSAGE_PREFIX):
         return redact_example(last_line[1:].decode(errors="replace"))[:200]
-    known = (reason for text, reason in _KNOWN_FAILURES.items() if text in last_line.lower())
+    failures = (it for tool in LOG_TOOLS.all.values() for it in tool.failures)
+    known = (reason for text, reason in failures if text in last_line.lower())
     return next(known, "its output has ended" if last_line else "no output")
 
 
 class _SeparateStderr:
     """Stream of a tool's stdout, followed at the end by its last stderr message."""
 
-    def __init__(self, said: CommandOutput, own: asyncio.StreamReader) -> None:
+    def __init__(
+        self, said: CommandOutput, own: asyncio.StreamReader, harmless: tuple[bytes, ...]
+    ) -> None:
+        self._harmless = harmless
         self._said = said
         self._own = own
         self._listening = asyncio.create_task(self._last_words())
@@ -167,7 +155,7 @@ class _SeparateStderr:
         while chunk := await self._own.read(READ_BYTES):
             kept = (kept + chunk)[-MAX_STDERR_BYTES:]
         said = (
-            it for it in reversed(kept.splitlines()) if it and not it.startswith(HARMLESS_PREFIXES)
+            it for it in reversed(kept.splitlines()) if it and not it.startswith(self._harmless)
         )
         return next(said, b"")
 
@@ -228,53 +216,3 @@ class CommandLog:
         while len(self._waiting) > MAX_WAITING:
             self._waiting.popleft()
             self.lost += 1
-
-
-class JournalFollower:
-    """One ``journalctl`` process for many units, whose lines are split by journald's unit fields."""
-
-    def __init__(
-        self,
-        units: Sequence[str],
-        clock: Clock,
-        *,
-        user: bool = False,
-        opened: LogOpener | None = None,
-        uid: int | None = None,
-    ) -> None:
-        """Follow ``units``. If another process runs ``journalctl``, ``opened`` opens its output."""
-        self.command = CommandLog(journalctl(units, user=user, uid=uid), clock, opened)
-        self._by_unit: dict[str, deque[bytes]] = {unit: deque(maxlen=MAX_WAITING) for unit in units}
-
-    def of(self, unit: str) -> list[bytes]:
-        """Return the lines of ``unit`` received since the last call."""
-        for line in self.command.poll():
-            # systemd's messages about a unit name two units: its own and the subject.
-            named = {name.decode(errors="replace") for name in _UNIT.findall(line)}
-            for name in named & self._by_unit.keys():
-                self._by_unit[name].append(line)
-        found = list(self._by_unit[unit])
-        self._by_unit[unit].clear()
-        return found
-
-
-class JournalUnit:
-    """The line source for one unit of a shared journal."""
-
-    def __init__(self, journal: JournalFollower, unit: str) -> None:
-        self._journal = journal
-        self._unit = unit
-
-    @property
-    def trouble(self) -> str:
-        """Why ``journalctl`` is not running, or an empty string."""
-        return self._journal.command.trouble
-
-    @property
-    def lost(self) -> int:
-        """Number of lines of all units that were too long or overflowed the buffer."""
-        return self._journal.command.lost
-
-    def poll(self) -> list[bytes]:
-        """Return the complete lines received since the last poll."""
-        return self._journal.of(self._unit)

@@ -5,7 +5,6 @@ and files are compared with their limits, to warn of a leak before it has an imp
 proc(5) and the kernel's "Control Group v2".
 """
 
-import os
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -13,14 +12,18 @@ from pathlib import Path
 import msgspec
 
 from engine.core.types import SignalKind
-from engine.host.procfs import read_process_stat, ticks_per_second
+from engine.host.files import names, read_text
+from engine.host.identity import system_constant
+from engine.host.procfs import PROC, read_process_stat, ticks_per_second
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import UsageObservation
 
 __all__ = ["ProcessSampler"]
 
 EVERY_MS = 5_000
-PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+MAX_FILES = 1 << 20
+"""The kernel's default for the highest limit of open files."""
+PAGE_BYTES = system_constant("SC_PAGE_SIZE")
 TICKS_PER_S = ticks_per_second()
 
 
@@ -41,7 +44,7 @@ class ProcessUsage(msgspec.Struct, frozen=True):
 class ProcessSampler:
     """Samples the resource usage of services' processes, by default every ``EVERY_MS``."""
 
-    def __init__(self, proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> None:
+    def __init__(self, proc: Path = PROC, groups: Path = Path("/sys/fs/cgroup")) -> None:
         self._proc = proc
         self._groups = groups
         self._looked_ms = 0
@@ -68,7 +71,7 @@ class ProcessSampler:
 
     def _group(self, pid: int) -> Path | None:
         """Return the cgroup directory of a process, or None."""
-        found = _text(self._proc / str(pid) / "cgroup").rpartition("::")[2].strip()
+        found = read_text(self._proc / str(pid) / "cgroup").rpartition("::")[2].strip()
         if found in ("", "/") or ".." in found:
             return None
         return self._groups / found.lstrip("/")
@@ -80,32 +83,29 @@ class ProcessSampler:
             return None  # The process has exited.
         memory_bytes = stat.resident_pages * PAGE_BYTES
         cpu_s = stat.cpu_ticks / TICKS_PER_S
-        limit = _text(group / "memory.max").strip() if group is not None else ""
+        limit = read_text(group / "memory.max").strip() if group is not None else ""
         limit_bytes = int(limit) if limit.isdigit() else 0
         if group is not None and (limit_bytes or _is_cgroup_root_process(stat.parent_pid, group)):
             # Use the cgroup's totals: a container's first process often only starts the others.
             memory_bytes = _working_set(group) or memory_bytes
             cpu_s = _cpu_time(group) or cpu_s
-        try:
-            files = len(os.listdir(folder / "fd"))  # noqa: PTH208 -- names alone, and many
-        except OSError:
-            files = 0  # The process belongs to another user.
+        files = len(names(folder / "fd", MAX_FILES))
         return ProcessUsage(
             cpu_s=cpu_s,
             threads=stat.threads,
             memory_bytes=memory_bytes,
             memory_limit_bytes=limit_bytes,
             files=files,
-            files_limit=_open_files_limit(_text(folder / "limits")),
+            files_limit=_open_files_limit(read_text(folder / "limits")),
         )
 
 
 def _working_set(group: Path) -> int:
     """Return a cgroup's working set (memory that is not easily reclaimed), as in ``kubectl top``."""
-    current = _text(group / "memory.current").strip()
+    current = read_text(group / "memory.current").strip()
     idle = [
         int(line.split()[1])
-        for line in _text(group / "memory.stat").splitlines()
+        for line in read_text(group / "memory.stat").splitlines()
         if line.startswith("inactive_file ")
     ]
     return max(0, int(current) - sum(idle)) if current.isdigit() else 0
@@ -113,13 +113,13 @@ def _working_set(group: Path) -> int:
 
 def _is_cgroup_root_process(parent: int, group: Path) -> bool:
     """Check whether a process is the first of its cgroup, meaning that ``parent`` is not a member."""
-    members = _text(group / "cgroup.procs").split()
+    members = read_text(group / "cgroup.procs").split()
     return bool(members) and str(parent) not in members
 
 
 def _cpu_time(group: Path) -> float:
     """Return the CPU seconds used by a cgroup, or 0 if they are not tracked."""
-    for line in _text(group / "cpu.stat").splitlines():
+    for line in read_text(group / "cpu.stat").splitlines():
         if line.startswith("usage_usec "):
             return int(line.split()[1]) / 1e6
     return 0.0
@@ -149,11 +149,3 @@ def _levels(service: str, usage: ProcessUsage, at_ms: int) -> Iterable[UsageObse
         yield UsageObservation(at_ms, service, SignalKind.MEMORY, share)
     if usage.files and usage.files_limit:
         yield UsageObservation(at_ms, service, SignalKind.FILES, usage.files / usage.files_limit)
-
-
-def _text(path: Path) -> str:
-    try:
-        with path.open("rb", buffering=0) as file:  # Buffering costs more than the read.
-            return file.read().decode(errors="replace")
-    except OSError:
-        return ""

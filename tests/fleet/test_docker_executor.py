@@ -1,6 +1,7 @@
 """The executor on a real Docker daemon, including lost state and automatic restarts."""
 
 import asyncio
+import json
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,9 +10,13 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.integrations.docker.read import list_containers
+from engine.integrations.docker.state import PS_FORMAT
+from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Docker
-from engine.remediation.resources.sources import read_service_state
+from engine.remediation.resources.sources import polling_groups, read_service_state
+from tests.fleet import replayed_discovery
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.until import until
@@ -184,3 +189,36 @@ async def test_a_daemon_that_does_not_answer_is_named_with_the_command_that_star
     ) as caught:
         await read_service_state(Docker("web"))
     assert caught.value.mend == "sudo systemctl start docker"
+
+
+@pytest.mark.usefixtures("harness")
+def test_the_discovery_of_containers_is_replayed(machine: DockerMachine) -> None:
+    start(machine, "stopped")
+    machine.run("docker", "stop", "stopped")
+
+    found = machine.run("nsenter", f"--target={machine.init}", "--all", *replayed_discovery.COMMAND)
+
+    assert json.loads(found) == {"web": True, "stopped": False}
+
+
+@pytest.mark.usefixtures("harness")
+async def test_states_and_events_come_from_the_socket_without_a_process(
+    machine: DockerMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    by_tool = machine.run("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT)
+    assert (await list_containers()).strip() == by_tool
+    monkeypatch.setattr(tools, "run", None)
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", None)
+    (group,) = polling_groups({"web": Docker("web")})
+    triggers = []
+    monkeypatch.setattr(group.watch, "trigger", lambda: triggers.append(True))
+    watching = asyncio.create_task(group.watch.run())
+    try:
+        await until(group.watch._hears)
+        machine.run("docker", "stop", "web")
+        await until(lambda: bool(triggers))
+    finally:
+        watching.cancel()
+
+    state = (await group.look("web"))["web"]
+    assert (state.alive, state.on_purpose) == (False, True)

@@ -1,8 +1,10 @@
 """The executor on a real systemd, including what systemd does on its own."""
 
 import asyncio
+import json
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,14 +13,16 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.integrations.systemd import read
+from engine.integrations.systemd.rights import polkit_rule
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Systemd
-from engine.remediation.resources.permissions import polkit_rule
-from engine.remediation.resources.sources import read_service_state
+from engine.remediation.resources.sources import polling_groups, read_service_state
+from tests.fleet import replayed_discovery
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.fleet.namespaces import what_is_missing
 from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
-from tests.until import until
+from tests.until import until, wait_until
 
 MISSING = what_is_missing("systemctl", "journalctl")
 pytestmark = [
@@ -41,6 +45,18 @@ NotifyAccess=all
 ExecStart=/bin/sh -c 'systemd-notify --ready; systemd-notify STOPPING=1; sleep 0.2'
 """
 """A service that fails like a .NET worker: it logs that it is stopping and exits with 0."""
+SUPERVISORD = """[supervisord]
+logfile=/run/s.log
+pidfile=/run/s.pid
+childlogdir=/run
+[unix_http_server]
+file=/run/s.sock
+[rpcinterface:supervisor]
+supervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface
+[program:cart]
+command={command}
+startsecs=0
+"""
 NAMES = ("web", "stopped", "ended", "worker", "none")
 SUDO = """#!/bin/sh
 case "$*" in
@@ -227,8 +243,61 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     sudo.write_text(SUDO.format(unit=WEB, tools=machine.tools))
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    monkeypatch.setattr("engine.integrations.systemd.change.os.geteuid", lambda: 1)
+    monkeypatch.setattr("engine.host.identity.own_uid", lambda: 1)
     with open_harness(tmp_path, {"web": Systemd(WEB)}) as harness:
         first = await harness.run("web")
         report = await harness.restart("web")
         assert (report.outcome, await harness.run("web") != first) == (OutcomeKind.DONE, True)
+
+
+def test_the_discovery_of_units_and_supervisord_programs_is_replayed(
+    machine: SystemdMachine,
+) -> None:
+    serve = f"{sys.executable} -m http.server --bind 0.0.0.0"
+    machine.run("tee", "/run/s.conf", given=SUPERVISORD.format(command=f"{serve} 8001"))
+    machine.install("shop.service", f"[Service]\nExecStart={serve} 8000\n")
+    machine.install(
+        "supervisor.service",
+        f"[Service]\nType=forking\nExecStart={sys.executable} -m supervisor.supervisord -c /run/s.conf\n",
+    )
+    machine.run("systemctl", "start", "shop", "supervisor")
+    try:
+        wait_until(lambda: machine.run("cat", "/proc/net/tcp").count(" 0A ") == 2)
+        found = json.loads(machine.run(*replayed_discovery.COMMAND))
+    finally:
+        machine.run("systemctl", "stop", "shop", "supervisor")
+
+    assert (found["shop"], found["cart"]) == (True, True)
+
+
+async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
+    machine: SystemdMachine, shared: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # systemd accepts only peers in its own PID namespace, so a relay in the machine connects.
+    relay = "/lib/systemd/systemd-socket-proxyd /run/systemd/private"
+    machine.install("relay.service", f"[Service]\nExecStart={relay}\n")
+    machine.install("relay.socket", f"[Socket]\nListenStream={shared}/private\n")
+    machine.run("systemctl", "start", "relay.socket")
+    monkeypatch.setattr(read, "SYSTEM_SOCKET", f"{shared}/private")
+    for name in ("my-app", "other"):
+        machine.install(f"{name}.service", FRAGILE)
+    (group,) = polling_groups({"app": Systemd("my-app")})
+    triggers, chunks, is_change = [], [], group.watch._is_change
+    monkeypatch.setattr(group.watch, "trigger", lambda: triggers.append(True))
+    monkeypatch.setattr(group.watch, "_is_change", lambda it: chunks.append(it) or is_change(it))
+    watching = asyncio.create_task(group.watch.run())
+    try:
+        await until(lambda: bool(triggers))
+        triggers.clear()
+
+        for _ in range(2):  # systemd loads a stopped unit for each query, and announces that.
+            await group.look("app")
+        machine.run("systemctl", "start", "other")
+        await until(lambda: b"other_2eservice" in b"".join(chunks))
+        assert not triggers
+
+        machine.run("systemctl", "start", "my-app")
+        await until(lambda: bool(triggers))
+    finally:
+        watching.cancel()
+        machine.run("systemctl", "stop", "my-app", "other", "relay.socket", "relay")

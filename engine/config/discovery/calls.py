@@ -11,6 +11,7 @@ from engine.platforms.discovered import (
     DiscoveredService,
     StartupSettings,
 )
+from engine.platforms.registry import binding_type
 
 __all__ = ["infer_calls", "service_listening_at"]
 
@@ -111,7 +112,8 @@ def _is_namespace_qualified(host: str, service: DiscoveredService) -> bool:
 def _namespace_of(service: DiscoveredService) -> str:
     """Return the service's Kubernetes namespace, or an empty string outside Kubernetes."""
     cluster, _, namespace = service.place.partition(" ")
-    return namespace if cluster == "kubernetes" else ""
+    kind = binding_type({"type": cluster})
+    return namespace if kind is not None and kind.is_in_cluster else ""
 
 
 def _is_named(

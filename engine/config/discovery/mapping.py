@@ -1,6 +1,5 @@
 """Maps the discovered services once, with the collectors that later keep the map current."""
 
-import time
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
@@ -9,6 +8,7 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.mapping.collectors import MapCollector
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.settings import SiteConfig
+from engine.host import clock
 from engine.platforms.discovered import CallEvidence, DiscoveredCall
 from engine.topology.builder import is_external
 from engine.topology.health import SiteHealth
@@ -25,14 +25,14 @@ def map_once(
     settings: Sequence[SiteConfig] = (),
 ) -> tuple[SystemMap, tuple[SiteHealth, ...]]:
     """Return the map of ``services`` and the health of its sites. This call blocks."""
-    until_s, mapper = time.monotonic() + SAMPLE_CONNECTIONS_S, MapCollector(known)
-    context = CheckContext(now_ms=time.time_ns() // 1_000_000, services=services, once=True)
+    until_s, mapper = clock.monotonic_s() + SAMPLE_CONNECTIONS_S, MapCollector(known)
+    context = CheckContext(now_ms=clock.time_ns() // 1_000_000, services=services, once=True)
     context = replace(context, system_map=mapper.collect(context).system_map)
     probes = SiteCollector(settings, sample=mapper.sample, probe_timeout_s=PROBE_TIMEOUT_S)
     sites = probes.collect(context).sites
-    while time.monotonic() < until_s and any(it.pids for it in services):
+    while clock.monotonic_s() < until_s and any(it.pids for it in services):
         mapper.sample(services)
-        time.sleep(SAMPLE_EVERY_S)
+        clock.sleep(SAMPLE_EVERY_S)
     return mapper.collect(context).system_map or SystemMap(), sites
 
 

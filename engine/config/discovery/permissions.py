@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Sequence
 
 from engine.config.discovery.capabilities import binding_of
-from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.permissions import required_permissions
 
@@ -11,7 +10,7 @@ __all__ = ["permissions_text"]
 
 
 def permissions_text(
-    services: Iterable[DiscoveredService], user: str, watched: Sequence[KubernetesConfig] = ()
+    services: Iterable[DiscoveredService], user: str, watched: Sequence[object] = ()
 ) -> str:
     """Return the permissions that the engine's account ``user`` needs, one section per orchestrator.
 

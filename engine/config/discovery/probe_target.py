@@ -10,7 +10,6 @@ import msgspec
 from engine.config.discovery.calls import service_listening_at
 from engine.config.discovery.monitoring_tools import is_monitoring_tool
 from engine.consensus.cluster.entry_points import entry_services
-from engine.integrations.kubernetes.inventory import is_local_host
 from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -18,6 +17,7 @@ from engine.platforms.discovered import (
     ExposureKind,
 )
 from engine.platforms.health_checks import PageResponse
+from engine.platforms.names import is_local_host
 
 __all__ = [
     "FrontPage",

@@ -3,7 +3,12 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from engine.config.discovery.capabilities import binding_of
-from engine.config.host_discovery import HOST_TOOLS, DiscoveryConfig, resource_key
+from engine.config.host_discovery import (
+    HOST_TOOLS,
+    DiscoveryConfig,
+    resource_key,
+    supervisor_socket,
+)
 from engine.config.services import internal_name, toml
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.platforms.base_binding import NON_IDENTITY_FIELDS, fields_of
@@ -13,7 +18,7 @@ from engine.platforms.discovered import (
     DiscoveredService,
 )
 from engine.platforms.discovery_options import DiscoveryOptions
-from engine.remediation.resources.bindings import Binding, Supervisord
+from engine.remediation.resources.bindings import Binding
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = [
@@ -92,9 +97,7 @@ def discovery_table_text(where: DiscoveryOptions, found: Iterable[DiscoveredServ
         if it in HOST_TOOLS and not (it == "docker" and where.docker_is_far)
     )
     bindings = [binding_of(it.resource) for it in found if it.resource]
-    sockets = sorted(
-        {*where.supervisord, *(it.socket for it in bindings if isinstance(it, Supervisord))}
-    )
+    sockets = sorted({*where.supervisord, *filter(None, map(supervisor_socket, bindings))})
     config = DiscoveryConfig(tools, tuple(sockets))
     known = [resource_key(it) for it in bindings if it and config.workload_of(it)]
     lines = [

@@ -1,7 +1,5 @@
 """Finds the release links of discovered services, and which of their changes can be undone."""
 
-import os
-import time
 from collections.abc import Sequence
 
 from msgspec.structs import replace
@@ -13,7 +11,10 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.capabilities import binding_of
 from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
+from engine.host import clock
+from engine.host.files import is_directory
 from engine.platforms.discovered import DiscoveredService, one_line, pluralize
+from engine.platforms.registry import binding_type
 
 _FILE_KINDS = {
     ChangeKind.ENVIRONMENT: "variables file",
@@ -31,7 +32,7 @@ def with_undo(services: Sequence[DiscoveredService]) -> tuple[DiscoveredService,
     targets = tuple(
         ServiceTarget(name=it.name, pids=(it.pid,) if it.pid else ()) for it in services
     )
-    context = CheckContext(now_ms=int(time.time() * 1000), services=targets, once=True)
+    context = CheckContext(now_ms=clock.time_ns() // 1_000_000, services=targets, once=True)
     parts = HostObserver(hosted).read(context, {}).parts
     restorable = [it for it in parts if it.restore and not it.is_read_only]
     return tuple(
@@ -44,9 +45,10 @@ def _with_parts(service: DiscoveredService, parts: Sequence[Part]) -> Discovered
     links = [it.name for it in parts if "link" in it.restore]
     undoable = [f"release link {it}" for it in links]
     undoable += [f"git checkout {it.name}" for it in parts if "checkout" in it.restore]
-    is_unit = service.resource.get("type") == "systemd"
-    if any(it.kind is ChangeKind.UNIT for it in parts):
-        undoable.append("unit" if is_unit else "supervisord program")
+    platform, hosted = binding_type(service.resource), host_service(binding_of(service.resource))
+    is_unit = hosted is not None and bool(hosted.unit)
+    if platform is not None and any(it.kind is ChangeKind.UNIT for it in parts):
+        undoable.append(platform.definition_noun)
     for kind, noun in _FILE_KINDS.items():
         if count := sum(it.kind is kind for it in parts):
             undoable.append(pluralize(count, noun))
@@ -54,6 +56,6 @@ def _with_parts(service: DiscoveredService, parts: Sequence[Part]) -> Discovered
     # The binding takes a link that moved after the start as a release that is not live yet. That
     # does not hold for a web server's document root, which takes effect at once.
     is_web = any(server_of(it) for it in service.program.split())
-    if is_unit and len(links) == 1 and os.path.isdir(links[0]) and not service.job and not is_web:  # noqa: PTH112
+    if is_unit and len(links) == 1 and is_directory(links[0]) and not service.job and not is_web:
         resource["release_link"] = links[0]
     return replace(service, resource=resource, undoable=tuple(map(one_line, undoable)))

@@ -32,7 +32,6 @@ from engine.incidents.views.first_step import NOT_FOUND, NOTHING_LEFT, with_firs
 from engine.incidents.views.manual_status import manual_advice
 from engine.incidents.views.operation_text import action_in_words
 from engine.incidents.views.summaries import cause_from_log_line
-from engine.integrations.kubernetes.owners import remedy_for_workload
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.self_monitoring import (
     DEAD_MAN_MS,
@@ -40,7 +39,9 @@ from engine.notify.self_monitoring import (
     DeadManAlarm,
     LowDiskAlarm,
 )
-from engine.remediation.resources.bindings import Binding, Kubernetes
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.owner_advice import OWNER_ADVICE
+from engine.remediation.resources.bindings import Binding
 from engine.summary.builder import (
     classify_template,
     confirmed_cause,
@@ -416,11 +417,12 @@ def _remedy_command(
 ) -> str:
     """Return the remedy for an orchestrator's finding, with a command that works in any directory."""
     binding = resources.get(best.service)
-    if not isinstance(binding, Kubernetes):
+    advice = OWNER_ADVICE.of(binding.folder) if isinstance(binding, OrchestratorBinding) else None
+    if advice is None:
         return remedy_for_finding(finding)
     state = window.changes.state(best.service) if window is not None else None
     owner, is_release = state.owner if state else None, best.kind is FaultKind.BAD_DEPLOY
-    return remedy_for_workload(finding, binding, owner, is_release=is_release)
+    return advice.remedy(finding, binding, owner, is_release=is_release)
 
 
 def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:

@@ -8,8 +8,8 @@ from engine.consensus.state_machine import IncidentStateMachine, voting
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.types import AssessmentVerdict, ServiceName
 from engine.incidents.views.commands import describe_plan_commands
-from engine.integrations.kubernetes.owners import owner_source
 from engine.notify.engine_status import EscalationAlarm
+from engine.platforms.owner_advice import OWNER_ADVICE
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.summary.actions import failed_actions
 from engine.summary.names import label, with_node
@@ -65,8 +65,9 @@ def with_first_step(
             line = binding.resume_line if is_stopped(window, service) else binding.start_line
             remedy = f"{remedy}: {line}" if line else remedy
             state = window.changes.state(service)
-            if state is not None and state.owner is not None and is_stopped(window, service):
-                remedy = f"start {name} by raising its replicas in {owner_source(state.owner)}"
+            advice = OWNER_ADVICE.of(binding.folder)
+            if advice and state and state.owner is not None and is_stopped(window, service):
+                remedy = f"start {name} by raising its replicas in {advice.source(state.owner)}"
     elif lost is not None:
         remedy = describe_plan_commands(lost.plan, resources, council.manifest)
     elif alarm.service or not service:

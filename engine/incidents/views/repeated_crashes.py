@@ -5,7 +5,6 @@ the problem. Orchestrators count only their automatic restarts, not those of peo
 """
 
 import hashlib
-import shlex
 import signal
 from collections import deque
 from collections.abc import Mapping, Sequence
@@ -16,16 +15,11 @@ from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
-from engine.integrations.pm2.binding import Pm2, pm2_line
-from engine.integrations.systemd.logs import recent_journal_line
 from engine.notify.engine_status import ActiveWarning
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import (
     Binding,
-    Compose,
-    Docker,
-    Kubernetes,
-    Supervisord,
-    Systemd,
+    is_in_cluster,
 )
 from engine.stream.findings import REPEATED_CRASH_CHECK, FindingObject, ShownFinding
 from engine.summary.exits import is_crash
@@ -110,7 +104,7 @@ class RepeatedCrashes:
         found = []
         for spec in manifest.service:
             status, binding = window.status(spec.name), resources.get(spec.name)
-            if status is None or spec.job or isinstance(binding, Kubernetes):
+            if status is None or spec.job or is_in_cluster(binding):
                 continue
             history = known.get(spec.name)
             if history is None or _release_of(status) not in ("", history.release):
@@ -152,28 +146,8 @@ def _finding(
         object=FindingObject("service", spec.name),
         summary=f"{name} keeps {verb} and restarting: {len(restarts)} times in "
         f"{format_time_span(span_ms)}{reason}. Look for the cause in its log.",
-        next_command=_log_command(binding),
+        next_command=binding.recent_log_line if isinstance(binding, OrchestratorBinding) else "",
         service=spec.name,
         node=spec.place,
         since_ms=restarts[0].at_ms,
     )
-
-
-def _log_command(binding: Binding | None) -> str:
-    match binding:
-        case Systemd() if binding.owner:
-            return shlex.join(("journalctl", f"_SYSTEMD_USER_UNIT={binding.unit}", "--lines=50"))
-        case Systemd():
-            return recent_journal_line(binding.unit, 50, user=binding.user)
-        case Docker():
-            return shlex.join(("docker", "logs", "--tail=50", binding.container))
-        case Compose():
-            project = ("docker", "compose", "-p", binding.project)
-            return shlex.join((*project, "logs", "--tail=50", binding.service))
-        case Supervisord():
-            client = ("supervisorctl", "-s", f"unix://{binding.socket}")
-            return shlex.join((*client, "tail", binding.program, "stderr"))
-        case Pm2():
-            return pm2_line(binding.user, binding.home, "logs", binding.app, "--nostream")
-        case _:
-            return ""

@@ -5,6 +5,7 @@ from typing import ClassVar
 
 import msgspec
 
+from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.custom_parameters import Argv, Seconds, check_commands
@@ -30,6 +31,9 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
     """A service managed by user-defined commands. Each is an argument list and runs without a shell."""
 
     keeps_log: ClassVar[bool] = False
+    is_retry_safe: ClassVar[bool] = False
+    command_fields: ClassVar[tuple[str, ...]] = ("status", "restart", "roll_back")
+
     status: Argv
     """The command that exits with 0 if the service is running, and with 1 to 3 if not.
 
@@ -50,11 +54,6 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
                 f'roll_back must contain the placeholder "{RELEASE_PLACEHOLDER}" for '
                 "the target release"
             )
-
-    @property
-    def commands(self) -> dict[str, tuple[str, ...]]:
-        """The ``status``, ``restart`` and ``roll_back`` commands, by name."""
-        return {"status": self.status, "restart": self.restart, "roll_back": self.roll_back}
 
     @property
     def limits(self) -> CommandTimeouts:
@@ -80,6 +79,18 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
     def knows_releases(self) -> bool:
         """Whether a ``roll_back`` command is configured."""
         return bool(self.roll_back)
+
+    def host_service(self, files: tuple[str, ...] = ()) -> HostService:
+        """Describe the service as a plain process."""
+        return HostService(files=files)
+
+    def action_timeout_s(self, action: Action) -> float:
+        """Return the timeout of the command for ``action``."""
+        return self.limits.restart if isinstance(action, RestartService) else self.limits.roll_back
+
+    def instance_count(self, count: int, *, is_named: bool) -> tuple[str, ...]:
+        """Return the count, unless the status command's output identifies the process."""
+        return ("" if is_named else str(count),)
 
     def line_for(self, action: Action) -> str:
         """Return the user-defined command for ``action`` as a shell line."""

@@ -1,13 +1,10 @@
-"""Requests to Docker's API, for what the ``docker`` command cannot express.
-
-``docker system dial-stdio`` opens the connection, so contexts, SSH and TLS work as for any command.
-"""
+"""Changes through Docker's API, for what the ``docker`` command cannot express."""
 
 import asyncio
-from contextlib import suppress
 
 import msgspec
 
+from engine.integrations.docker import client
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
 
@@ -29,48 +26,19 @@ async def post(path: str, body: object) -> ApiResponse:
     Raises:
         StateUnavailableError: Docker does not respond.
     """
-    content = msgspec.json.encode(body)
-    head = (
-        f"POST {path} HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {len(content)}\r\n\r\n"
-    )
+    content, socket = msgspec.json.encode(body), await client.local_socket()
     try:
-        async with asyncio.timeout(TIMEOUT_S):
-            response = await _exchange(head.encode() + content)
-    except (OSError, TimeoutError):
-        response = b""
-    headers, _, text = response.partition(b"\r\n\r\n")
-    status = headers.partition(b" ")[2][:3].decode(errors="replace")
-    if not status.isdigit():
-        raise StateUnavailableError("Docker's API does not respond", "docker version")
+        async with (
+            asyncio.timeout(TIMEOUT_S),
+            client.request(socket, path, body=content) as (status, reader),
+        ):
+            text = await client.read_body(reader, MAX_RESPONSE_BYTES)
+    except OSError:
+        raise StateUnavailableError("Docker's API does not respond", "docker version") from None
     try:
         result = msgspec.json.decode(text, type=ApiResponse)
     except msgspec.DecodeError:
         result = ApiResponse()
-    if status.startswith("2"):
+    if status // 100 == 2:
         return ApiResponse(result.id)
     return ApiResponse(message=tools.CompletedTool(1, "", result.message or f"HTTP {status}").why)
-
-
-async def _exchange(request: bytes) -> bytes:
-    process = await asyncio.create_subprocess_exec(
-        *("docker", "system", "dial-stdio"),
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.DEVNULL,
-        env=tools.environment(),
-    )
-    assert process.stdin is not None
-    assert process.stdout is not None
-    try:
-        # The input stays open, because Docker cancels a request whose connection is half closed.
-        process.stdin.write(request)
-        await process.stdout.readexactly(MAX_RESPONSE_BYTES)
-    except asyncio.IncompleteReadError as end:
-        return end.partial
-    finally:
-        process.stdin.close()
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
-    return b""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding
 from engine.platforms.names import MaxReplicas, check_name
 
 __all__ = ["Compose", "Docker"]
@@ -34,12 +34,19 @@ class _ContainerBinding(OrchestratorBinding, frozen=True):
 class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="docker"):
     """A Docker container, or a Podman container that is managed through the ``docker`` tool."""
 
+    vanishes_on_crash: ClassVar[bool] = True
+
     container: str
     """The container's name."""
 
     def __post_init__(self) -> None:
         """Validate the container name."""
         check_name("container", self.container, _CONTAINER, "orders")
+
+    @property
+    def recent_log_line(self) -> str:
+        """The command for the end of the container's log."""
+        return shlex.join(("docker", "logs", f"--tail={RECENT_LOG_LINES}", self.container))
 
     def line_for(self, action: Action) -> str:
         """Return the ``docker`` command for ``action``."""
@@ -50,6 +57,8 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
 
 class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):
     """A service of a Compose project."""
+
+    has_named_replicas: ClassVar[bool] = True
 
     project: str
     """The project name, as shown by ``docker compose ls``."""
@@ -72,6 +81,16 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
     def most_runs(self) -> int:
         """The maximum number of containers."""
         return self.most_replicas
+
+    @property
+    def recent_log_line(self) -> str:
+        """The command for the end of the containers' logs."""
+        project = ("docker", "compose", "-p", self.project)
+        return shlex.join((*project, "logs", f"--tail={RECENT_LOG_LINES}", self.service))
+
+    def replica_line(self, verb: str, replica: str) -> str:
+        """Return the command for one container."""
+        return f"docker {verb} {replica}"
 
     def line_for(self, action: Action) -> str:
         """Return the ``docker compose`` command for ``action``."""

@@ -1,10 +1,10 @@
 """Restart, rollback and scaling of Docker containers and Compose services with ``docker``."""
 
-import time
 from collections.abc import Sequence
 
 from engine.core.lifecycle import ActionHold
 from engine.core.types import Action, RestartService
+from engine.host import clock
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.read import (
     containers_of,
@@ -17,6 +17,7 @@ from engine.integrations.docker.state import (
     DRAINED_SUFFIX,
     DockerContainer,
     sharing_network,
+    unix_ms,
 )
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
@@ -52,7 +53,7 @@ async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
     """
     containers = await containers_of(binding)
     # "docker restart" ignores depends_on: it would start a container in the middle of a migration.
-    if any(it.is_held_back for it in current(containers, time.time_ns() // 1_000_000)):
+    if any(it.is_held_back for it in current(containers, clock.time_ns() // 1_000_000)):
         raise ActionRefusedError(ActionHold.DEPLOYMENT)
     meant = [it for it in containers if not it.is_held_back]
     await refuse_shared_network(meant)
@@ -76,6 +77,19 @@ async def refuse_shared_network(containers: Sequence[DockerContainer]) -> None:
             names = " ".join((container.name.lstrip("/"), *others))
             why = "other containers share its network and would lose it; restart them together"
             raise ActionRefusedError(f"{why}: docker restart {names}")
+
+
+async def find_replica(binding: Compose, name: str, started_ms: int) -> DockerContainer | None:
+    """Return a replica's container, unless it was removed or has started again since ``started_ms``."""
+    for it in await containers_of(binding):
+        if (it.replica_name, unix_ms(it.state.started_at)) == (name, started_ms):
+            return it
+    return None
+
+
+async def refuse_stop(container: DockerContainer) -> None:
+    """Raise ``ActionRefusedError`` if other containers share the container's network."""
+    await refuse_shared_network((container,))
 
 
 async def restart_replica(container: DockerContainer, effect: ActionContext) -> str:

@@ -1,6 +1,7 @@
 """Discovery of containers with the user's ``docker`` tool."""
 
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -12,10 +13,9 @@ from engine.core.procfs.tcp import TcpState
 from engine.host import clock, files, identity
 from engine.host.processes import MAX_PROC_BYTES, proc_path, proc_text
 from engine.host.procfs import read_tcp_sockets
-from engine.integrations.docker import inventory
-from engine.integrations.docker.read import start_line
+from engine.integrations.docker import client, inventory
+from engine.integrations.docker.read import inspect_at, list_at, start_line
 from engine.integrations.docker.state import unix_ms
-from engine.integrations.kubernetes.inventory import is_local_host
 from engine.platforms.discovered import DiscoveryResult, pluralize
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.discovery_tools import (
@@ -23,6 +23,7 @@ from engine.platforms.discovery_tools import (
     parse_json_or_none,
     query_or_explain,
 )
+from engine.platforms.names import is_local_host
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
 __all__ = ["discover_containers", "docker_address", "docker_host", "questions"]
@@ -89,18 +90,13 @@ async def docker_address() -> str:
 
 async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     """Discover Docker's containers. For a remote daemon, process IDs and ports are left out."""
-    known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
-    if isinstance(known, DiscoveryResult):
-        if known.mend != DOCKER.for_silence:
-            return known
-        return msgspec.structs.replace(known, mend=start_line(await docker_address()))
-    ids = known.text.split()
+    listed = await _list_by_socket() or await _list_by_tool()
+    if isinstance(listed, DiscoveryResult):
+        return listed
+    ids, inspected = listed
     if not ids:
         return DiscoveryResult("docker", True, "no containers")
-    answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])
-    if isinstance(answer, DiscoveryResult):
-        return answer
-    found = parse_json_or_none(answer.text)
+    found = parse_json_or_none(inspected)
     if not isinstance(found, list):
         return DiscoveryResult("docker", False, "the output is not JSON", "docker inspect ID")
     for container in found:
@@ -116,6 +112,27 @@ async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     )
     said = f"{pluralize(len(services), 'service')} in {pluralize(min(len(ids), MAX_CONTAINERS), 'container')}{more}"
     return DiscoveryResult("docker", True, said, services=services)
+
+
+async def _list_by_socket() -> tuple[list[str], str] | None:
+    """Return the containers' IDs and descriptions, or None if only ``docker`` can, or can explain why not."""
+    with suppress(OSError):
+        if socket := await client.local_socket():
+            ids = [it.partition("\t")[0] for it in (await list_at(socket)).splitlines()]
+            return ids, await inspect_at(socket, ids[:MAX_CONTAINERS])
+    return None
+
+
+async def _list_by_tool() -> tuple[list[str], str] | DiscoveryResult:
+    known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
+    if isinstance(known, DiscoveryResult):
+        if known.mend != DOCKER.for_silence:
+            return known
+        return msgspec.structs.replace(known, mend=start_line(await docker_address()))
+    if not (ids := known.text.split()):
+        return ids, ""
+    answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])
+    return answer if isinstance(answer, DiscoveryResult) else (ids, answer.text)
 
 
 def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:

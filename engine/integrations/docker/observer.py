@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -10,6 +9,7 @@ from msgspec.structs import replace
 from engine.changes.observer import Observer, Part, PartsReading
 from engine.changes.read.files import FileReader
 from engine.checks.collector import CheckContext, CheckUnavailableError
+from engine.host import files as host_files
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.config_rules import BindMount, bind_mounts
 from engine.integrations.docker.container_data import (
@@ -33,6 +33,7 @@ from engine.integrations.docker.state import (
     unix_ms,
 )
 from engine.platforms.observed_state import StateUnavailableError
+from engine.platforms.observers import ObserverInputs
 
 MAX_CACHED_IMAGES = 256
 
@@ -193,7 +194,7 @@ class ContainerObserver(Observer):
 def _runs_here(container: DockerContainer, inspected: Json) -> bool:
     """Check whether a container's process or files are on this machine, as its mounts then are."""
     try:
-        return is_local(container) or Path(inspected.get("HostnamePath") or "").is_file()
+        return is_local(container) or host_files.is_file(inspected.get("HostnamePath") or "")
     except OSError:
         return False
 
@@ -213,3 +214,10 @@ def _compared(
         return replace(part, details=sentence, reminder=sentence)
     positions = lines_setting(part, before, files)
     return replace(part, details=f"Set in {', '.join(positions)}." if positions else "")
+
+
+def _observers(inputs: ObserverInputs) -> list[Observer]:
+    return [ContainerObserver(inputs.bindings, inputs.revision_of, inputs.may_keep, inputs.trusted)]
+
+
+OBSERVER = _observers

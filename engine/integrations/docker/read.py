@@ -1,14 +1,21 @@
-"""Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
+"""Reading of the state of all Docker containers and Compose services at once.
 
-from collections.abc import Iterable, Mapping, Sequence
+A local daemon is asked through its socket. Only for any other is ``docker`` started.
+"""
+
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from urllib.parse import quote
 
 import msgspec
 
+from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.lifecycle import ActionHold
 from engine.host import clock, identity
 from engine.host.halted import is_halted
 from engine.host.processes import proc_text
 from engine.host.readings import reading
+from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.replicas import (
     current,
@@ -23,6 +30,7 @@ from engine.integrations.docker.state import (
     PS_FORMAT,
     ContainerExit,
     DockerContainer,
+    as_ps_output,
     in_project,
     matching_container_ids,
     parse_containers,
@@ -34,7 +42,8 @@ from engine.integrations.docker.state import (
 from engine.platforms import tools
 from engine.platforms.accounts import user_name
 from engine.platforms.custom_parameters import replicas_parameter
-from engine.platforms.discovered import UNREACHABLE
+from engine.platforms.discovered import UNREACHABLE, one_line
+from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
@@ -54,6 +63,7 @@ __all__ = [
 
 EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""
+EXIT_HISTORY_S = 86_400
 _PODMAN_EVENTS = ("died", "remove")
 """Podman's names for the ``die`` and ``destroy`` events."""
 _EXITS = ("die", "died", "oom", "stop")
@@ -73,9 +83,21 @@ because the format fields differ between versions.
 """
 
 
-def source(_binding: Docker | Compose) -> tuple["ContainerReader", Sequence[str]]:
-    """Return the reader for all containers and the command that watches for changes."""
-    return ContainerReader(), WATCH
+def source(_binding: Docker | Compose) -> tuple["ContainerReader", EventStream]:
+    """Return the reader for all containers and the stream that watches for changes."""
+    return ContainerReader(), ContainerEvents(WATCH)
+
+
+class ContainerEvents(EventStream):
+    """Triggers a poll on each event of a container."""
+
+    async def _hear(self) -> None:
+        if not (socket := await client.local_socket()):
+            await super()._hear()
+            return
+        filters = {"type": ["container"], "event": _CHANGES}
+        async with client.stream(socket, "/events", {"filters": filters}) as events:
+            await self._follow(events)
 
 
 class ContainerReader:
@@ -166,9 +188,17 @@ class ContainerReader:
 @reading("docker.exit_events", classes=(StateUnavailableError,))
 async def _exit_events(container: str) -> str:
     """Return the events of a container's exits in the last 24 hours, as lines of JSON."""
-    filters = (f"container={container}", *(f"event={it}" for it in _EXITS))
     # Docker rounds "0s" down to a full second, which may exclude the exit event.
-    span = ("--since", "24h", "--until", f"{clock.time_s():.6f}")
+    now_s = clock.time_s()
+    since, until = f"{now_s - EXIT_HISTORY_S:.0f}", f"{now_s:.6f}"
+    if socket := await client.local_socket():
+        wanted = {"container": [container], "event": _EXITS}
+        with _explained():
+            return await client.get(
+                socket, "/events", {"since": since, "until": until, "filters": wanted}
+            )
+    filters = (f"container={container}", *(f"event={it}" for it in _EXITS))
+    span = ("--since", "24h", "--until", until)
     return await tools.tool_stdout(
         (
             *("docker", "events", *span, "--format", "{{json .}}"),
@@ -222,6 +252,9 @@ def is_local(container: DockerContainer) -> bool:
 
 async def list_containers() -> str:
     """Return the output of ``docker ps --all`` in ``PS_FORMAT``."""
+    if socket := await client.local_socket():
+        with _explained():
+            return await list_at(socket)
     said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0)
     if said.code:
         raise StateUnavailableError(f"docker: {said.why}", _remedy(said.why.lower()))
@@ -250,10 +283,45 @@ async def _inspect(ids: Iterable[str]) -> str:
     wanted = tuple(dict.fromkeys(ids))
     if not wanted:
         return "[]"
+    if socket := await client.local_socket():
+        with _explained():
+            return await inspect_at(socket, wanted)
     said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
     if said.code and "no such" not in said.errors.lower():
         raise StateUnavailableError(f"docker: {said.why}", "docker ps")
     return said.output
+
+
+async def list_at(socket: str) -> str:
+    """Return all containers of a local daemon in ``PS_FORMAT``, or raise ``OSError``."""
+    try:
+        return as_ps_output(await client.get(socket, "/containers/json", {"all": "1"}))
+    except msgspec.DecodeError:
+        raise OSError("the list of containers is invalid") from None
+
+
+async def inspect_at(socket: str, ids: Iterable[str]) -> str:
+    """Return what ``docker inspect`` prints for the containers that still exist, or raise ``OSError``."""
+    found: list[str] = []
+    size = 0
+    for it in ids:
+        with suppress(FileNotFoundError):
+            found.append(await client.get(socket, f"/containers/{quote(it, safe='')}/json", {}))
+            if (size := size + len(found[-1])) >= MAX_BYTES:
+                raise OSError(f"the containers' descriptions exceed {MAX_BYTES >> 20} MiB")
+    if objection := output_size_error(text := f"[{','.join(found)}]"):
+        raise OSError(objection)
+    return text
+
+
+@contextmanager
+def _explained() -> Generator[None]:
+    """Convert a failed request into an error with the command that fixes it."""
+    try:
+        yield
+    except OSError as error:
+        remedy = _remedy(str(error).lower())
+        raise StateUnavailableError(f"docker: {one_line(str(error))}", remedy) from None
 
 
 def start_line(address: str) -> str:

@@ -152,3 +152,6 @@ async def _validate(replica: Replica, wanted: ContainerSpec) -> None:
         raise ActionRefusedError(
             f"the server's own check rejects the saved files (exit code {result.code}), so the current ones stay"
         )
+
+
+RESTORER = ContainerRestorer

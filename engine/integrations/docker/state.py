@@ -257,6 +257,23 @@ def parse_containers(inspected: str) -> list[DockerContainer]:
     return msgspec.json.decode(inspected, type=list[DockerContainer])
 
 
+class _Listed(msgspec.Struct, rename="pascal"):
+    id: str
+    names: list[str] | None = None
+    labels: dict[str, str] | None = None
+
+
+def as_ps_output(listing: str) -> str:
+    """Convert the API's list of containers to ``PS_FORMAT``, or raise ``msgspec.DecodeError``."""
+    lines = []
+    for it in msgspec.json.decode(listing, type=list[_Listed]):
+        names = ",".join(name.removeprefix("/") for name in it.names or ())
+        labels = ((it.labels or {}).get(name, "") for name in (PROJECT, SERVICE, ONE_OFF))
+        # An image can set any label, which must not add a field or a line.
+        lines.append("\t".join(re.sub(r"\s", " ", text) for text in (it.id, names, *labels)))
+    return "".join(f"{it}\n" for it in lines)
+
+
 def matching_container_ids(listed: str, binding: Docker | Compose) -> list[str]:
     """Return the IDs of the containers of ``binding`` in the output of ``docker ps``."""
     found = []

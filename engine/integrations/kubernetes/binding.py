@@ -18,6 +18,7 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     """The settings that map a service to a Kubernetes workload."""
 
     is_in_cluster: ClassVar[bool] = True
+    is_stopped_by_scaling: ClassVar[bool] = True
     uses_host_packages: ClassVar[bool] = False
 
     context: str
@@ -59,6 +60,11 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     def workload(self) -> str:
         """The workload as a ``kubectl`` argument, such as ``deployment/orders``."""
         return f"{self.kind.lower()}/{self.deployment}"
+
+    @property
+    def cluster_namespace(self) -> str:
+        """The workload's namespace."""
+        return self.namespace
 
     @property
     def is_job(self) -> bool:

@@ -1,6 +1,5 @@
 """Conversion of ``kubectl`` output to discovered services and contexts. No I/O."""
 
-import ipaddress
 from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
@@ -21,6 +20,7 @@ from engine.integrations.kubernetes.settings import (
 )
 from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.platforms.discovery_options import KubeContext
+from engine.platforms.names import is_local_host
 from engine.platforms.telemetry_names import find_telemetry_names
 
 __all__ = [
@@ -66,14 +66,6 @@ def context_of(config: Mapping[str, Any]) -> KubeContext | None:
     users = {it.get("name"): it.get("user") or {} for it in config.get("users") or ()}
     namespace = context.get("namespace") or "default"
     return KubeContext(name, namespace, server, user, login_command(users.get(user, {})))
-
-
-def is_local_host(host: str) -> bool:
-    """Check whether ``host`` is this machine."""
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host in {"", "localhost"}
 
 
 def services(

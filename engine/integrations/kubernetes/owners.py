@@ -11,6 +11,7 @@ from engine.consensus.cluster.findings import (
     remedy_for_finding,
 )
 from engine.integrations.kubernetes.binding import Kubernetes
+from engine.platforms.owner_advice import OwnerAdvice
 
 HELM, ARGO_CD, FLUX = "helm", "argo-cd", "flux"
 TOOL_NAMES = {HELM: "Helm", ARGO_CD: "Argo CD", FLUX: "Flux"}
@@ -97,3 +98,6 @@ def owner_source(owner: ChangeOwner) -> str:
         return f"the repository of {named}"
     commit = f", which is at commit {owner.revision[:12]}" if owner.revision else ""
     return f"{owner.repository}, the repository of {named}{commit}"
+
+
+OWNERS = OwnerAdvice(remedy_for_workload, owner_source)

@@ -3,6 +3,7 @@
 import shlex
 from typing import ClassVar
 
+from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.names import USER_NAME, check_name
@@ -38,6 +39,15 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
     def read_with(self) -> tuple[str, ...]:
         """The applications of one daemon are read in one request."""
         return ("pm2", self.user, self.home)
+
+    @property
+    def recent_log_line(self) -> str:
+        """The ``pm2`` command for the end of the application's logs."""
+        return pm2_line(self.user, self.home, "logs", self.app, "--nostream")
+
+    def host_service(self, files: tuple[str, ...] = ()) -> HostService:
+        """Describe the application for the observers of changes."""
+        return HostService(owner=self.user, files=files)
 
     def line_for(self, action: Action) -> str:
         """Return the command that has the same effect as the request to the daemon."""

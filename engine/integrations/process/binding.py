@@ -5,15 +5,14 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from engine.core.types import Action
-from engine.platforms.base_binding import OrchestratorBinding
-
-MONITORED_ONLY = "no service manager owns the process, so it is only monitored"
+from engine.platforms.base_binding import MONITORED_ONLY, OrchestratorBinding
 
 
 class UnmanagedProcess(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="process"):
     """A process that was started by hand or by cron. It must match every field that is set."""
 
     keeps_log: ClassVar[bool] = False
+    vanishes_on_crash: ClassVar[bool] = True
     is_personal: ClassVar[bool] = True
     is_monitored_only: ClassVar[bool] = True
 

@@ -30,17 +30,16 @@ from engine.platforms.discovered import (
 )
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.host_sockets import HostSockets
+from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
 from engine.topology.model import Omission
 
 MAX_ANCESTORS = 32
-MIN_WORKER_AGE_MS = 60_000
 MIN_CRON_AGE_MS = 6 * 3_600_000
 """A job that cron started on a schedule is expected to end within this time."""
 AT_BOOT_MS = 2_000
 """cron starts the ``@reboot`` jobs within this time after its own start."""
 
 CLIENT = "It is an interactive session or a client tool."
-SHORT_LIVED = "It calls a data store, but has not run long enough to count as a service."
 RANDOM_PORT = "It listens only on a random port, so it could not be recognised after a restart."
 _CLIENTS = re.compile(
     r"psql|pg_(?:dump(?:all)?|restore|basebackup)|pgbench|(?:mysql|mariadb)(?:-?dump|-?admin)?"

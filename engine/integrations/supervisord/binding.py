@@ -3,6 +3,7 @@
 import shlex
 from typing import ClassVar
 
+from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding
 
@@ -15,6 +16,9 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
     counts_restarts: ClassVar[bool] = False
     ends_all: ClassVar[bool] = False
     keeps_log: ClassVar[bool] = False
+    is_numbered_by_pid: ClassVar[bool] = True
+    outlives_process: ClassVar[bool] = True
+    definition_noun: ClassVar[str] = "supervisord program"
 
     socket: str
     """The socket path, which is ``file`` under ``[unix_http_server]`` in supervisord.conf."""
@@ -62,6 +66,21 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
     def start_line(self) -> str:
         """The ``supervisorctl`` command that starts the program."""
         return shlex.join(("supervisorctl", "-s", f"unix://{self.socket}", "start", self.program))
+
+    @property
+    def recent_log_line(self) -> str:
+        """The ``supervisorctl`` command for the end of the program's error output."""
+        client = ("supervisorctl", "-s", f"unix://{self.socket}")
+        return shlex.join((*client, "tail", self.program, "stderr"))
+
+    def host_service(self, files: tuple[str, ...] = ()) -> HostService:
+        """Describe the program for the observers of changes."""
+        return HostService(
+            supervisor_socket=self.socket,
+            program=self.program,
+            release_link=self.release_link,
+            files=files,
+        )
 
     def line_for(self, action: Action) -> str:
         """Return a description of ``action`` for display.

@@ -16,7 +16,7 @@ from engine.platforms.action_context import ActionContext, PastInstance
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError
 
-__all__ = ["change", "restart", "update"]
+__all__ = ["activate", "change", "restart", "update"]
 
 ALREADY_STARTED = 60
 NOT_RUNNING = 70
@@ -47,6 +47,21 @@ async def change(binding: Supervisord, action: Action, effect: ActionContext) ->
     except OSError as error:
         return f"{link} cannot be changed: {(error.strerror or str(error)).lower()}"
     return await restart(binding, effect.runs)
+
+
+async def activate(
+    binding: Supervisord,
+    action: RestartService,
+    effect: ActionContext,
+    *,
+    has_definition: bool,
+    reloads: bool,
+) -> str:
+    """Make a program use restored files. Return the failure reason, or an empty string."""
+    assert not reloads, "supervisord cannot reload a program"
+    return await (
+        update(binding, effect.runs) if has_definition else change(binding, action, effect)
+    )
 
 
 async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> str:

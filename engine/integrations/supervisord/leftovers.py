@@ -15,7 +15,7 @@ import msgspec
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import socket_inodes
 from engine.host.procfs import read_all_process_stats, read_tcp_sockets
-from engine.platforms.action_context import PastInstance
+from engine.platforms.action_context import LeftoverSearch, PastInstance
 from engine.platforms.user_commands import process_start_time
 
 LISTENS = TcpState.LISTEN
@@ -117,3 +117,6 @@ def _ports_of(pid: int) -> list[int]:
     """Return the TCP ports on which a process listens, as far as they are visible."""
     held = socket_inodes(pid)
     return [it.local_port for it in read_tcp_sockets(pid, states={LISTENS}) if it.inode in held]
+
+
+LEFTOVERS = LeftoverSearch(has_leftovers, prune_instances)

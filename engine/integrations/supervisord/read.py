@@ -12,15 +12,15 @@ from engine.host import clock
 from engine.host.procfs import read_oom_kills
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.supervisord.client import call_supervisord
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.oom_kills import OomKillMatcher
-from engine.platforms.release_links import live_release
-from engine.platforms.status_parsing import (
+from engine.integrations.supervisord.state import (
     UNKNOWN_SIGNAL,
     logged_signal,
     previous_exit,
     state_from_supervisord,
 )
+from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.oom_kills import OomKillMatcher
+from engine.platforms.release_links import live_release
 
 __all__ = ["ProgramReader", "look", "names_of", "source"]
 

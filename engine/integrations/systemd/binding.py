@@ -3,10 +3,12 @@
 import re
 import shlex
 from collections.abc import Sequence
-from typing import ClassVar
+from typing import Any, ClassVar
 
+from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.integrations.systemd.logs import recent_journal_line
+from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of
 from engine.platforms.names import USER_NAME, check_name
 
 __all__ = ["Systemd"]
@@ -23,6 +25,8 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
     """A systemd unit on this machine."""
 
     has_logs_when_stopped: ClassVar[bool] = True
+    outlives_process: ClassVar[bool] = True
+    definition_noun: ClassVar[str] = "unit"
 
     unit: str
     """The unit name, as shown by ``systemctl status``."""
@@ -65,6 +69,33 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
     def knows_releases(self) -> bool:
         """Whether a ``release_link`` is configured."""
         return bool(self.release_link)
+
+    @property
+    def key_fields(self) -> dict[str, Any]:
+        """The fields, with the unit's name without ``.service``."""
+        return fields_of(self) | {"unit": self.unit.removesuffix(".service")}
+
+    @property
+    def recent_log_line(self) -> str:
+        """The ``journalctl`` command for the end of the unit's journal."""
+        if self.owner:
+            match = f"_SYSTEMD_USER_UNIT={self.unit}"
+            return shlex.join(("journalctl", match, f"--lines={RECENT_LOG_LINES}"))
+        return recent_journal_line(self.unit, RECENT_LOG_LINES, user=self.user)
+
+    def host_service(self, files: tuple[str, ...] = ()) -> HostService:
+        """Describe the unit for the observers of changes."""
+        return HostService(
+            unit=self.unit,
+            is_user_unit=self.user,
+            owner=self.owner,
+            release_link=self.release_link,
+            files=files,
+        )
+
+    def may_reload(self, *, is_root: bool) -> bool:
+        """Check for root or a user unit. The printed permissions for other users allow only restarts."""
+        return self.user or is_root
 
     def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
         """Return the command that prints the journal of the processes since the boot."""

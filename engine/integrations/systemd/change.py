@@ -12,7 +12,7 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError, CompletedTool
 
-__all__ = ["change", "reload", "reload_unit_files"]
+__all__ = ["activate", "change", "reload", "reload_unit_files"]
 
 RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
@@ -48,6 +48,20 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     if failure and await _invocation_id(binding) == run:
         repoint_link(link, was)  # Nothing restarted, so restore the link for the next start.
     return failure
+
+
+async def activate(
+    binding: Systemd,
+    action: RestartService,
+    effect: ActionContext,
+    *,
+    has_definition: bool,
+    reloads: bool,
+) -> str:
+    """Make a unit use restored files. Return the failure reason, or an empty string."""
+    if has_definition and (failure := await reload_unit_files(binding)):
+        return failure
+    return await (reload(binding, effect) if reloads else change(binding, action, effect))
 
 
 async def reload(binding: Systemd, effect: ActionContext) -> str:

@@ -10,6 +10,7 @@ from engine.host import clock
 from engine.host.procfs import ticks_per_second
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.cgroups import main_processes, processes_in
+from engine.integrations.systemd.client import UnitEvents
 from engine.integrations.systemd.state import (
     DEACTIVATED_MESSAGE_ID,
     EXITED_MESSAGE_ID,
@@ -29,21 +30,34 @@ from engine.integrations.systemd.state import (
 )
 from engine.platforms import tools
 from engine.platforms.accounts import account_of, may_report
+from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.release_links import live_release
 
 __all__ = ["UnitReader", "source"]
 
 
-def source(_binding: Systemd) -> tuple["UnitReader", Sequence[str]]:
-    """Return the reader of unit states and an empty watch command, so units are polled every second."""
-    return UnitReader(), ()
+SYSTEM_SOCKET = "/run/systemd/private"
+
+
+def source(_binding: Systemd) -> tuple["UnitReader", EventStream]:
+    """Return the reader of unit states and the stream of their changes.
+
+    Without a connection to systemd, the units are polled every second.
+    """
+    reader = UnitReader()
+    if _binding.owner:  # That user controls the socket's path, so root does not connect to it.
+        return reader, EventStream()
+    socket = f"{tools.runtime_directory()}/systemd/private" if _binding.user else SYSTEM_SOCKET
+    return reader, UnitEvents(socket, lambda: reader.units)
 
 
 class UnitReader:
     """Reads the state of all monitored units of one systemd instance."""
 
     def __init__(self) -> None:
+        self.units = set[str]()
+        """The full names of the units that were read, and of those that start them."""
         self._last_exits: dict[str, tuple[str, str]] = {}
         """For each unit, its invocation ID and how the previous invocation exited."""
         self._announced: dict[str, tuple[str, bool]] = {}
@@ -66,6 +80,7 @@ class UnitReader:
         shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
         if len(shown) != len(units):
             raise StateUnavailableError("systemctl returned different units than were requested")
+        self.units.update(it for unit in shown for it in (unit.get("Id", ""), *triggers_of(unit)))
         down = await _triggers_down(systemctl, shown)
         booted_ms = (clock.time_ns() - clock.monotonic_ns()) // 1_000_000
         found: dict[str, ObservedState | StateUnavailableError] = {}

@@ -8,6 +8,7 @@ from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, Orchestrat
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 PROPERTIES = (
+    "Id",
     "LoadState",
     "Type",
     "Job",

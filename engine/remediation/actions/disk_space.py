@@ -28,7 +28,7 @@ from engine.remediation.actions.handler import ActionHandler
 MAX_CLEANUPS, CLEANUP_PERIOD_MS = 3, 86_400_000
 """How often one category is deleted from one filesystem within this period."""
 TOOL_TIMEOUT_S = 150.0
-DOCKER_QUERY_S = 20.0
+BUILD_CACHE_QUERY_S = 20.0
 _BTRFS_IOC_SYNC = 0x9408
 
 log = structlog.get_logger()
@@ -157,10 +157,10 @@ async def _prune_build_cache(
     listing: Listing, context: ActionContext
 ) -> tuple[str, list[ListedFile]]:
     """Have Docker delete the least recently used part of its build cache. Images are not touched."""
-    before, _ = await asyncio.to_thread(build_cache_bytes, DOCKER_QUERY_S)
+    before, _ = await asyncio.to_thread(build_cache_bytes, BUILD_CACHE_QUERY_S)
     argv = prune_command(str(max(0, before - listing.size_bytes)))
-    failure = (await tools.run(argv, TOOL_TIMEOUT_S - 2 * DOCKER_QUERY_S, context.begun)).why
-    after, _ = await asyncio.to_thread(build_cache_bytes, DOCKER_QUERY_S)
+    failure = (await tools.run(argv, TOOL_TIMEOUT_S - 2 * BUILD_CACHE_QUERY_S, context.begun)).why
+    after, _ = await asyncio.to_thread(build_cache_bytes, BUILD_CACHE_QUERY_S)
     return failure, [listing.files[0]._replace(size_bytes=before - after)] * (after < before)
 
 

@@ -1,4 +1,4 @@
-"""The handlers that restart or drain one replica of a Compose service."""
+"""The handlers that restart or drain one replica of a service, such as a container of a Compose service."""
 
 from collections.abc import Callable, Mapping
 
@@ -11,11 +11,8 @@ from engine.consensus.cluster.replica_status import (
 )
 from engine.core.clock import Clock
 from engine.core.types import DrainReplica, RestartReplica
-from engine.integrations.docker import change
-from engine.integrations.docker.binding import Compose
-from engine.integrations.docker.read import containers_of
-from engine.integrations.docker.state import DockerContainer, unix_ms
 from engine.platforms.action_context import ActionContext
+from engine.platforms.registry import Replica, replica_module
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
@@ -46,24 +43,33 @@ class ReplicaFinder:
         self._clock = clock
         self._report = report
 
-    async def container(self, action: _Action) -> DockerContainer:
+    def binding(self, action: _Action) -> LocalBinding:
+        """Return the binding of the action's service.
+
+        Raises:
+            ActionRefusedError: Its orchestrator does not name its replicas.
+        """
+        binding = self._bindings.get(action.service)
+        if binding is None or not binding.has_named_replicas:
+            raise ActionRefusedError("only a Compose service has replicas that can be named")
+        return binding
+
+    async def container(self, action: _Action) -> Replica:
         """Return the replica's container.
 
         Raises:
             ActionRefusedError: The container is gone, or was started again since the plan was made.
         """
-        binding = self._bindings.get(action.service)
-        if not isinstance(binding, Compose):
-            raise ActionRefusedError("only a Compose service has replicas that can be named")
-        named = (action.replica.name, action.replica.started_ms)
-        for it in await containers_of(binding):
-            if (it.replica_name, unix_ms(it.state.started_at)) == named:
-                return it
+        binding, named = self.binding(action), action.replica
+        if found := await replica_module(binding).find_replica(
+            binding, named.name, named.started_ms
+        ):
+            return found
         raise ActionRefusedError(
             "the replica has been restarted or removed since the plan was made"
         )
 
-    async def failing_container(self, action: _Action) -> DockerContainer:
+    async def failing_container(self, action: _Action) -> Replica:
         """Return the replica's container, if it fails while the other replicas are healthy.
 
         Raises:
@@ -84,7 +90,7 @@ class ReplicaFinder:
         drains = isinstance(action, DrainReplica)
         if why := replica_objection(action.replica, status.replicas, failing, drains=drains):
             raise ActionRefusedError(why)
-        await change.refuse_shared_network((container,))
+        await replica_module(self.binding(action)).refuse_stop(container)
         return container
 
     async def start_failure(self, action: _Action) -> str:
@@ -121,13 +127,16 @@ class RestartReplicaHandler(ActionHandler[RestartReplica]):
         """Check the limit, and that only this replica fails."""
         if self._limit.is_reached(action.service, MAX_RESTARTS, RESTART_PERIOD_MS):
             raise ActionRefusedError(f"replicas were restarted {MAX_RESTARTS} times within an hour")
-        return (f"docker restart {(await self._finder.failing_container(action)).replica_name}",)
+        name = (await self._finder.failing_container(action)).replica_name
+        return (self._finder.binding(action).replica_line("restart", name),)
 
     async def apply(self, action: RestartReplica, context: ActionContext) -> str:
         """Restart the container."""
         container = await self._finder.failing_container(action)
         self._limit.record(action.service, context.order)
-        return await change.restart_replica(container, context)
+        return await replica_module(self._finder.binding(action)).restart_replica(
+            container, context
+        )
 
     async def verify(self, action: RestartReplica) -> str:
         """Check that the replica has started again and is healthy."""
@@ -147,11 +156,14 @@ class DrainReplicaHandler(ActionHandler[DrainReplica]):
     async def dry_run(self, action: DrainReplica) -> tuple[str, ...]:
         """Check that only this replica fails and that no other one is drained."""
         name = (await self._container(action)).replica_name
-        return (f"docker {'stop' if action.drained else 'start'} {name}",)
+        return (
+            self._finder.binding(action).replica_line("stop" if action.drained else "start", name),
+        )
 
     async def apply(self, action: DrainReplica, context: ActionContext) -> str:
         """Stop and mark the container, or reverse that."""
-        step = change.drain_replica if action.drained else change.return_replica
+        module = replica_module(self._finder.binding(action))
+        step = module.drain_replica if action.drained else module.return_replica
         return await step(await self._container(action), context)
 
     async def verify(self, action: DrainReplica) -> str:
@@ -159,7 +171,7 @@ class DrainReplicaHandler(ActionHandler[DrainReplica]):
         check = self._finder.drain_failure if action.drained else self._finder.start_failure
         return await check(action)
 
-    async def _container(self, action: DrainReplica) -> DockerContainer:
+    async def _container(self, action: DrainReplica) -> Replica:
         if action.drained:
             return await self._finder.failing_container(action)
         container = await self._finder.container(action)

@@ -11,12 +11,12 @@ from engine.core.types import (
     SetParameter,
     StartService,
 )
-from engine.platforms import user_commands
 from engine.platforms.action_context import ActionContext
+from engine.platforms.registry import change_module
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
-from engine.remediation.resources.bindings import CommandBinding, Kubernetes, LocalBinding
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.sources import change
 
@@ -62,11 +62,9 @@ class StartServiceHandler(ActionHandler[StartService]):
         self._limit.record(_limit_name(action), context.order)
         # Every orchestrator's restart also starts a stopped service.
         restart = RestartService(action.service, InstanceId(0, 0, ""))
-        if isinstance(binding, Kubernetes):
-            from engine.integrations.kubernetes.change import scale
-
+        if binding.is_stopped_by_scaling:
             one_pod = SetParameter(action.service, RuntimeParameterKind.REPLICAS, "0", "1")
-            return await scale(binding, one_pod, context)
+            return await change_module(binding).scale(binding, one_pod, context)
         return await restart_by_orchestrator(binding, restart, context)
 
     async def verify(self, action: StartService) -> str:
@@ -81,11 +79,6 @@ async def restart_by_orchestrator(
     binding: LocalBinding, restart: RestartService, context: ActionContext
 ) -> str:
     """Run the restart. Return the reason for a failure, or an empty string."""
-    if isinstance(binding, CommandBinding):
-        context.begin()
-        return await user_commands.run_change_command(
-            restart.service, binding.argv_for(restart), binding.limits.restart, context.begun
-        )
     return await change(binding, restart, context)
 
 

@@ -9,6 +9,7 @@ import os
 import socket
 import time
 from collections.abc import Callable, Container, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import structlog
@@ -18,6 +19,8 @@ from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, Service
 from engine.core.process.scheduler import next_tick
 from engine.core.types import ServiceName
 from engine.host.halted import is_stopped, tree_of
+from engine.host.processes import descriptors_of
+from engine.host.procfs import PROC
 from engine.remediation.actuator.kernel_sockets import (
     TcpSocketInfo,
     UnixSocketInfo,
@@ -54,9 +57,7 @@ log = structlog.get_logger()
 class ConnectionMonitor:
     """Polls the kernel to count the connections that wait for a response from each local service."""
 
-    def __init__(
-        self, status: Callable[[], ReportedFleetStatus], proc: Path = Path("/proc")
-    ) -> None:
+    def __init__(self, status: Callable[[], ReportedFleetStatus], proc: Path = PROC) -> None:
         self._status = status
         self._proc = proc
         self._count: dict[str, int] = {}
@@ -218,15 +219,7 @@ def _query_kernel(request: bytes) -> Iterator[bytes]:
 
 def _sockets_of(pid: int, proc: Path) -> Iterator[int]:
     """Yield the inodes of the sockets that a process has open."""
-    folder = proc / str(pid) / "fd"
-    try:
-        names = os.listdir(folder)[:MAX_FILES]  # noqa: PTH208 -- names alone, and many
-    except OSError:
-        return  # The process has exited or belongs to another user.
-    for name in names:
-        try:
-            kind, _, inode = os.readlink(folder / name).partition(":[")  # noqa: PTH115
-        except OSError:
-            continue
-        if kind == "socket":
-            yield int(inode.rstrip("]"))
+    with suppress(OSError):  # The process has exited or belongs to another user.
+        for target in descriptors_of(os.path.relpath(proc / str(pid), PROC), MAX_FILES).values():
+            if target.startswith("socket:["):
+                yield int(target[8:-1])

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from engine.consensus.cluster.plan_nodes import executing_service
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import MAX_TEXT, GenericAction, GuardedAction, OutcomeKind, RunCommand
-from engine.integrations.process.binding import MONITORED_ONLY
 from engine.platforms import user_commands
 from engine.platforms.action_context import ActionContext
+from engine.platforms.base_binding import MONITORED_ONLY
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler

@@ -22,7 +22,6 @@ from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.status_parsing import is_release
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import (
-    CommandBinding,
     LocalBinding,
     describe_action,
     knows_releases,
@@ -41,8 +40,6 @@ __all__ = ["LocalExecutor"]
 NOT_BOUND = "no resource is configured for the service on this machine"
 
 DEFAULT_SETTLING = SettlingPolicy()
-TOOL_TIMEOUT_S = 180.0
-"""How long to wait for an orchestrator command that a crashed actuator left running."""
 
 log = structlog.get_logger()
 
@@ -116,14 +113,14 @@ class LocalExecutor:
         self, key: ActionKey, action: Action, binding: LocalBinding, mark: StartedActionRecord
     ) -> ExecutorReport:
         """Determine from the service's state the outcome of an action that a crash interrupted."""
-        within_s = _action_timeout_s(binding, action)
+        within_s = binding.action_timeout_s(action)
         await user_commands.wait_for_orphaned_command(
             action.service, mark.pid, mark.start, within_s
         )
         report = await self._settled(action, mark, "the action was interrupted")
         if report.outcome is OutcomeKind.DONE:
             self._end(key, report)
-        elif not isinstance(binding, CommandBinding):
+        elif binding.is_retry_safe:
             # A retry cannot repeat the action, because it first checks the targeted process
             # instance.
             return ExecutorReport(
@@ -167,20 +164,15 @@ class LocalExecutor:
             self._memory.keep(key, msgspec.structs.replace(mark, pid=pid, start=start))
 
         begin = partial(self._memory.keep, key, mark)
-        if not isinstance(binding, CommandBinding):
-            runs = self._reader.runs_of(action.service)
-            effect = ActionContext(format_action_id(key), self._memory.folder, begin, begun, runs)
-            try:
-                why = await change(binding, action, effect)
-            except StateUnavailableError as error:
-                why = str(error)
-            if why:
-                log.warning("change_failed", service=action.service, why=why)
-            return why
-
-        begin()
-        argv, within_s = binding.argv_for(action), _action_timeout_s(binding, action)
-        return await user_commands.run_change_command(action.service, argv, within_s, begun)
+        runs = self._reader.runs_of(action.service)
+        effect = ActionContext(format_action_id(key), self._memory.folder, begin, begun, runs)
+        try:
+            why = await change(binding, action, effect)
+        except StateUnavailableError as error:
+            why = str(error)
+        if why:
+            log.warning("change_failed", service=action.service, why=why)
+        return why
 
     async def _settled(
         self, action: Action, mark: StartedActionRecord, failure: str
@@ -213,10 +205,3 @@ class LocalExecutor:
 
 def _is_live(release: str, status: ServiceStatus) -> bool:
     return status.alive and status.generation is not None and status.generation.release == release
-
-
-def _action_timeout_s(binding: LocalBinding, action: Action) -> float:
-    if not isinstance(binding, CommandBinding):
-        return TOOL_TIMEOUT_S
-    limits = binding.limits
-    return limits.restart if isinstance(action, RestartService) else limits.roll_back

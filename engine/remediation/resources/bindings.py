@@ -4,37 +4,23 @@ import shlex
 from collections.abc import Mapping
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, assert_never
+from typing import TYPE_CHECKING, Any, assert_never
 
 from engine.core.aws import bindings as aws
+from engine.core.integrations import import_part, integrations_with
 from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
-from engine.integrations.command.binding import (
-    RELEASE_PLACEHOLDER,
-    CommandBinding,
-    CommandTimeouts,
-)
-from engine.integrations.docker.binding import Compose, Docker
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.supervisord.binding import Supervisord
-from engine.integrations.systemd.binding import Systemd
 from engine.platforms.base_binding import OrchestratorBinding, fields_of
-from engine.platforms.registry import ORCHESTRATORS, binding_types
+from engine.platforms.registry import binding_types_by_tag
 from engine.platforms.status_parsing import is_release
 
 __all__ = [
-    "RELEASE_PLACEHOLDER",
     "Binding",
-    "CommandBinding",
-    "CommandTimeouts",
-    "Compose",
-    "Docker",
-    "Kubernetes",
     "LocalBinding",
-    "Supervisord",
-    "Systemd",
     "describe_action",
     "describe_adjustment",
     "fields_of",
+    "has_no_manager",
+    "is_in_cluster",
     "knows_releases",
     "on_aws",
     "on_this_machine",
@@ -46,10 +32,16 @@ if TYPE_CHECKING:
     """Any binding in ``[resources]`` that is not on AWS."""
 else:
     # msgspec needs a union to select the class by its tag.
-    LocalBinding = reduce(
-        or_, (it for one in ORCHESTRATORS for it in binding_types(one)), CommandBinding
-    )
+    LocalBinding = reduce(or_, binding_types_by_tag().values())
 Binding = aws.Binding | LocalBinding
+
+
+def __getattr__(name: str) -> Any:  # noqa: ANN401 -- a class of any integration
+    """Return a class or constant of a platform's ``binding.py``, for those who still import it from here."""
+    for folder in integrations_with("binding"):
+        if not name.startswith("_") and name in (module := import_part(folder, "binding")).__dict__:
+            return getattr(module, name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def on_aws(resources: Mapping[str, Binding]) -> dict[str, aws.Binding]:
@@ -60,6 +52,16 @@ def on_aws(resources: Mapping[str, Binding]) -> dict[str, aws.Binding]:
 def on_this_machine(resources: Mapping[str, Binding]) -> dict[str, LocalBinding]:
     """Return the bindings in ``resources`` that the actuator manages from its own machine."""
     return {name: it for name, it in resources.items() if isinstance(it, LocalBinding)}
+
+
+def has_no_manager(binding: Binding | None) -> bool:
+    """Check whether a service is a process that no manager owns."""
+    return isinstance(binding, OrchestratorBinding) and binding.is_monitored_only
+
+
+def is_in_cluster(binding: Binding | None) -> bool:
+    """Check whether a service is a workload of a cluster."""
+    return isinstance(binding, OrchestratorBinding) and binding.is_in_cluster
 
 
 def knows_releases(binding: LocalBinding) -> bool:

@@ -6,7 +6,7 @@ import msgspec
 
 from engine.core.types import InstanceId
 from engine.platforms.observed_state import ObservedState
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
+from engine.remediation.resources.bindings import LocalBinding
 
 NUMBER_BYTES = 6
 """Digest bytes in a fencing number. 48 bits fit every wire format, and the same is used on AWS."""
@@ -65,13 +65,11 @@ def instance_id_of(known: KnownInstance, binding: LocalBinding) -> InstanceId:
     The ID changes with the service's binding, so an approval expires if the commands that would run
     have changed.
     """
-    if isinstance(binding, Supervisord) and known.bound == binding.identity:
+    if binding.is_numbered_by_pid and known.bound == binding.identity:
         number = known.pid
-    elif isinstance(binding, CommandBinding):
-        count = "" if known.is_named else str(known.count)
-        number = _number(binding.identity, known.run, count)
     else:
-        number = _number(binding.identity, known.run)
+        count = binding.instance_count(known.count, is_named=known.is_named)
+        number = _number(binding.identity, known.run, *count)
     return InstanceId(number, known.started_ms, known.release)
 
 

@@ -7,6 +7,10 @@ import os
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
+from engine.host import kernel
+from engine.host.files import exists
+from engine.host.processes import proc_text
+
 __all__ = ["LOCK_FILES", "MARKER_FILES", "PackageUpgrades"]
 
 LOCK_FILES = (
@@ -58,10 +62,10 @@ class PackageUpgrades:
         return self._last_ms is not None and now_ms - self._first_ms < MAX_UPGRADE_MS
 
     def _is_locked(self) -> bool:
-        if any(os.path.lexists(it) for it in self._markers):
+        if any(exists(it, follow=False) for it in self._markers):
             return True
         files = {name for path in self._locks for name in _kernel_names(path)}
-        return bool(files) and _has_write_lock(_table("/proc/locks"), files)
+        return bool(files) and _has_write_lock(kernel.text("locks", MAX_TABLE_BYTES), files)
 
 
 def _has_write_lock(locks: str, files: Collection[str]) -> bool:
@@ -81,22 +85,14 @@ def _kernel_names(path: Path) -> set[str]:
         return set()
     try:
         found = os.fstat(descriptor)
-        details = _table(f"/proc/self/fdinfo/{descriptor}")
+        details = proc_text("self", f"fdinfo/{descriptor}")
     finally:
         os.close(descriptor)
     devices = {(os.major(found.st_dev), os.minor(found.st_dev))}
     mount = details.partition("mnt_id:")[2].split()[:1]
-    for line in _table("/proc/self/mountinfo").splitlines():
+    for line in proc_text("self", "mountinfo").splitlines():
         row = line.split(maxsplit=3)
         if len(row) > 3 and row[:1] == mount:
             major, _, minor = row[2].partition(":")
             devices.add((int(major), int(minor)))
     return {f"{major:02x}:{minor:02x}:{found.st_ino}" for major, minor in devices}
-
-
-def _table(path: str) -> str:
-    try:
-        with Path(path).open("rb") as file:
-            return file.read(MAX_TABLE_BYTES).decode(errors="replace")
-    except OSError:
-        return ""

@@ -4,7 +4,6 @@ import asyncio
 import sqlite3
 from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, closing, contextmanager
-from pathlib import Path
 
 import structlog
 from msgspec.structs import replace
@@ -17,9 +16,10 @@ from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPha
 from engine.core.lifecycle import track_lifecycle as follow_life
 from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.scheduler import current_scheduler
-from engine.integrations.supervisord import leftovers
-from engine.platforms.action_context import PastInstance
+from engine.host.processes import proc_text
+from engine.platforms.action_context import LEFTOVER_SEARCHES, PastInstance
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.platforms.release_history import ReleaseHistory
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,
@@ -30,7 +30,6 @@ from engine.remediation.resources.executor_store import ExecutorStore, StoredSer
 from engine.remediation.resources.instances import KnownInstance, instance_id_of, track_instance
 from engine.remediation.resources.package_upgrades import PackageUpgrades
 from engine.remediation.resources.parameter_reader import ParameterReader
-from engine.remediation.resources.releases import ReleaseHistory
 from engine.remediation.resources.sources import PollingGroup, polling_groups, read_service_state
 
 __all__ = ["ServiceStateReader", "read_service_state"]
@@ -109,13 +108,18 @@ class ServiceStateReader:
         alone = [name for name in self._bindings if name not in self._source]
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
 
-            def exits() -> ExitWatch:
-                return stack.enter_context(closing(ExitWatch(current_scheduler().keep_active)))
+            def exits(source: PollingGroup | None = None) -> ExitWatch:
+                def on_exit() -> None:
+                    current_scheduler().keep_active()
+                    if source is not None:
+                        source.watch.trigger()
+
+                return stack.enter_context(closing(ExitWatch(on_exit)))
 
             tasks.create_task(self.dials.run())
             for source in self._together:
                 tasks.create_task(source.watch.run())
-                tasks.create_task(self._watch_together(source, exits()))
+                tasks.create_task(self._watch_together(source, exits(source)))
             for place, service in enumerate(alone):
                 phase_s = POLL_INTERVAL_S * place / len(alone)
                 tasks.create_task(self._watch(service, phase_s, exits()))
@@ -280,7 +284,8 @@ class ServiceStateReader:
                 runs.pop()
             runs.append(PastInstance(seen.pid, self._clock.unix_ms()))
             if len(runs) > MAX_PAST_INSTANCES:
-                runs[:] = leftovers.prune_instances(runs, MAX_PAST_INSTANCES)
+                search = LEFTOVER_SEARCHES.of(self._bindings[service].folder)
+                runs[:] = search.prune_instances(runs, MAX_PAST_INSTANCES) if search else runs[1:]
         if not self._bindings[service].counts_restarts:
             seen = self._seen[service] = with_restart_count(self._seen.get(service), seen)
         now_ms = self._clock.unix_ms()
@@ -307,9 +312,9 @@ class ServiceStateReader:
 
         supervisord does not kill them, so they hold the port and every retry fails.
         """
-        return not self._bindings[service].ends_all and leftovers.has_leftovers(
-            self.runs_of(service)
-        )
+        binding = self._bindings[service]
+        search = None if binding.ends_all else LEFTOVER_SEARCHES.of(binding.folder)
+        return search is not None and search.has_leftovers(self.runs_of(service))
 
     def _follow(self, service: str, binding: LocalBinding, seen: ObservedState) -> ServiceStatus:
         now_ms = self._clock.unix_ms()
@@ -363,8 +368,5 @@ def _is_local_process(binding: LocalBinding, seen: ObservedState) -> bool:
     """Check whether the reported process runs on this machine. Docker may be remote."""
     if not binding.may_be_far:
         return True
-    try:
-        group = Path(f"/proc/{seen.pid}/cgroup").read_text(errors="replace")
-    except OSError:
-        return False
+    group = proc_text(seen.pid, "cgroup")
     return any(word in group for word in seen.run.split())

@@ -7,13 +7,12 @@ would cost more than everything else.
 from collections.abc import Hashable, Mapping
 
 from engine.core.types import Action
-from engine.platforms import user_commands
 from engine.platforms.action_context import ActionContext
 from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
 from engine.platforms.registry import BatchStateReader, change_module, state_module
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding
+from engine.remediation.resources.bindings import LocalBinding
 
 __all__ = ["BatchStateReader", "PollingGroup", "change", "polling_groups", "read_service_state"]
 
@@ -57,8 +56,6 @@ async def read_service_state(binding: LocalBinding) -> ObservedState:
     Raises:
         StateUnavailableError: The state cannot be read. The error has the reason and the fix.
     """
-    if isinstance(binding, CommandBinding):
-        return await user_commands.look(binding)
     if binding.read_with is None:
         try:
             return await state_module(binding).look(binding)
@@ -80,5 +77,4 @@ async def change(binding: LocalBinding, action: Action, effect: ActionContext) -
         ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
         StateUnavailableError: The orchestrator does not respond.
     """
-    assert not isinstance(binding, CommandBinding), "a command binding runs its own commands"
     return await change_module(binding).change(binding, action, effect)

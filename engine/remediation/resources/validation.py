@@ -8,12 +8,13 @@ from typing import TypeVar, get_args
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.custom_parameters import (
     CONFIGURABLE_PARAMETERS,
     MAX_CUSTOM_PARAMETERS,
     CustomParameter,
 )
-from engine.remediation.resources.bindings import Binding, CommandBinding
+from engine.remediation.resources.bindings import Binding
 
 __all__ = ["read_resources"]
 
@@ -42,8 +43,8 @@ def _checked(place: str, table: object) -> dict[str, object]:
         said = f"type {table['type']!r} is unknown" if "type" in table else "type is missing"
         raise Malformed(f"{place}: {said}; use one of {', '.join(sorted(_KINDS))}")
     _refuse_unknown(place, tag, table, ("type", *kind.__struct_fields__))
-    if kind is CommandBinding:
-        _reject_shell_strings(place, table, ("status", "restart", "roll_back"))
+    if issubclass(kind, OrchestratorBinding):
+        _reject_shell_strings(place, table, kind.command_fields)
     _check_parameters(place, table.get("dial", []))
     checked = {**table, "type": tag}
     _convert(place, checked, kind)

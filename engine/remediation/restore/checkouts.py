@@ -20,7 +20,7 @@ from engine.changes.access.git import Git
 from engine.changes.read.host.private_files import FileAccess, parse_private_files
 from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.tracked_secrets import has_secret
-from engine.checks.host.read import proc
+from engine.host.processes import all_pids
 from engine.host.users import NOBODY, User, controller_of, parse_user
 from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
@@ -175,7 +175,7 @@ class _Checkout:
 
     def _plan_files(self, differences: Sequence[_Difference], saved: str) -> None:
         git = self._git
-        pids = map(int, proc.entries("/proc", proc.MAX_PROCESSES))
+        pids = all_pids()
         self._in_use = {path for it in pids for path in writable_files(it)}
         skipped = {it[2:] for it in git.records("ls-files", "-tz") if it[0] == "S"}
         wanted: list[_Difference] = []

@@ -17,6 +17,7 @@ from engine.changes.observer import MAX_CONTENT_BYTES
 from engine.changes.store.program_copies import MAX_PROGRAM_BYTES, copy_program, open_program
 from engine.core.io.files import CREATE_EXCLUSIVE, PRIVATE
 from engine.host.as_user import call_as, holds_for, may_replace
+from engine.host.processes import proc_path
 from engine.host.users import controller_of
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import MISSING, Entry, EntryKind, PathStep
@@ -42,7 +43,7 @@ def pinned(path: Path, start: str | Path = "/") -> Generator[Path]:
             parent = descriptor
             descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
             os.close(parent)
-        yield Path(f"/proc/self/fd/{descriptor}")
+        yield Path(proc_path("self", f"fd/{descriptor}"))
     finally:
         os.close(descriptor)
 

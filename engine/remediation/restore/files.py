@@ -16,6 +16,7 @@ from engine.changes.observer import Part
 from engine.changes.read.files import user_name
 from engine.changes.supervisor_files import replace_section
 from engine.host.as_user import is_other, may_change
+from engine.host.processes import proc_path
 from engine.host.users import controller_of, parse_user, parse_users
 from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
@@ -219,7 +220,7 @@ def open_directory(path: Path) -> Generator[int]:
     """Open a directory, and refuse it if its path leads through a symlink."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        if Path(f"/proc/self/fd/{descriptor}").readlink() != path:
+        if Path(proc_path("self", f"fd/{descriptor}")).readlink() != path:
             raise ActionRefusedError(f"{path} leads through a symlink, so no file is created there")
         yield descriptor
     finally:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from engine.changes.access.git import Git
 from engine.changes.host.references import is_within
-from engine.checks.host.read import proc
+from engine.host import processes
 from engine.host.as_user import call_as
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import HeadStep
@@ -67,8 +67,8 @@ def release_stale_locks(step: HeadStep) -> None:
 
 def _is_git_running(checkout: str) -> bool:
     return any(
-        proc.read(f"/proc/{it}/comm").strip() == "git"
-        and is_within(proc.link(f"/proc/{it}/cwd") or checkout, checkout)
-        and proc.read(f"/proc/{it}/cmdline")
-        for it in proc.entries("/proc", proc.MAX_PROCESSES)
+        processes.name_of(it) == "git"
+        and is_within(processes.proc_link(it, "cwd") or checkout, checkout)
+        and processes.arguments_of(it)
+        for it in processes.all_pids()
     )

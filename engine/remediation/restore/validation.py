@@ -14,7 +14,7 @@ from engine.host.local import HOST
 from engine.host.sandbox import ROOT, ExecutionContext, SandboxUnavailableError
 from engine.host.units import execution_context, read_unit
 from engine.host.users import NOBODY, User, parse_user, user_with_name
-from engine.integrations.systemd.binding import Systemd
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
 
@@ -56,9 +56,10 @@ def passes_test(
 
 
 def _unit_context(binding: object) -> ExecutionContext:
-    if isinstance(binding, Systemd) and not binding.user:
+    service = binding.host_service() if isinstance(binding, OrchestratorBinding) else None
+    if service is not None and service.unit and not service.is_user_unit:
         with suppress(OSError):
-            return execution_context(read_unit(binding.unit))
+            return execution_context(read_unit(service.unit))
     return ExecutionContext()
 
 

@@ -18,10 +18,8 @@ from engine.core.types import (
     StartService,
     StopQuery,
 )
-from engine.integrations.docker.binding import Compose, Docker
-from engine.integrations.docker.restorer import ContainerRestorer
 from engine.integrations.haproxy.runtime import admin_socket
-from engine.integrations.kubernetes.changes.restorer import HelmRestorer
+from engine.platforms.restorer import RESTORERS
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.databases import (
     CloseIdleConnectionsHandler,
@@ -61,11 +59,11 @@ class MachineAccess(NamedTuple):
 def action_handlers(machine: MachineAccess) -> Handlers:
     """Return the handler of each type of guarded action."""
     handlers: Handlers = {}
-    containers = {
-        name: it for name, it in machine.bindings.items() if isinstance(it, Docker | Compose)
-    }
     if machine.states is not None:
-        restorers = [ContainerRestorer(containers), HelmRestorer(machine.bindings)]
+        restorers = [
+            create({name: it for name, it in machine.bindings.items() if it.folder == folder})
+            for folder, create in RESTORERS.all.items()
+        ]
         handlers[RevertChange] = RevertChangeHandler(
             machine.states,
             machine.bindings,

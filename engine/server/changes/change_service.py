@@ -21,10 +21,9 @@ from engine.config.loader import EngineSettings, manifest_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
-from engine.integrations.kubernetes.changes.observer import kubernetes_observers
 from engine.remediation.resources.bindings import LocalBinding, on_this_machine
-from engine.server.changes.container_changes import container_observers
 from engine.server.changes.host_observers import host_observers
+from engine.server.changes.platform_observers import platform_observers
 from engine.server.checks.check_service import ProcessLookup, service_targets
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.change_socket import records_changes, serve_change_socket
@@ -42,8 +41,7 @@ def machine_observers(
     yield from host_observers(settings.changes, bindings, paths.saved_states)
     if settings.changes.discover:
         yield SchemaObserver(settings.checks.datastore, paths.credentials)
-    yield from container_observers(bindings, paths, revision_of, trusted)
-    yield from kubernetes_observers(bindings)
+    yield from platform_observers(bindings, paths, revision_of, trusted)
 
 
 def change_meter(inputs: MeterInputs) -> ChangeMeter | None:

@@ -14,7 +14,7 @@ from engine.changes.read.machine.permissions import PermissionObserver
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.program_copies import ProgramCopies
 from engine.config.host_services import host_service
-from engine.remediation.resources.bindings import Compose, Docker, LocalBinding
+from engine.remediation.resources.bindings import LocalBinding
 
 
 def host_observers(
@@ -41,6 +41,6 @@ def host_observers(
         if services and config.discover:
             yield PackageObserver(services)
             yield PermissionObserver(files.directories_of)
-    has_containers = any(isinstance(it, Docker | Compose) for it in bindings.values())
+    has_containers = any(it.is_container for it in bindings.values())
     if config.discover and (services or has_containers):
         yield from subject_observers()

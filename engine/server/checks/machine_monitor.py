@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.mapping.collectors import MapCollector, MapExtension
@@ -15,7 +14,8 @@ from engine.config.loader import EngineSettings, manifest_of, settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
-from engine.integrations.kubernetes.binding import Kubernetes
+from engine.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
+from engine.remediation.resources.bindings import on_this_machine
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.checks.check_service import run_checks, service_targets
 from engine.server.checks.peer_exchange import PeerExchange
@@ -26,9 +26,6 @@ from engine.topology.model import Connection, Omission
 from engine.topology.peers import Announcement
 from engine.topology.references import References, references_in
 from engine.walk.model import WalkedService
-
-if TYPE_CHECKING:
-    from engine.integrations.kubernetes.watch.mapping import ClusterMapper
 
 
 class MachineMonitor:
@@ -144,16 +141,18 @@ class MachineMonitor:
         return service_targets(*self._current[:2], self._processes_of) if self._current else ()
 
     def _cluster(self) -> MapExtension | None:
-        resources = self._current[1].resources.items() if self._current else ()
-        workloads = {name: it for name, it in resources if isinstance(it, Kubernetes)}
-        return self._cluster_mapper.snapshot(workloads) if workloads else None
+        bindings = on_this_machine(self._current[1].resources) if self._current else {}
+        for folder in sorted({it.folder for it in bindings.values()}):
+            if create := CLUSTER_MAPS.of(folder):
+                if folder not in self._cluster_maps:
+                    self._cluster_maps[folder] = create()
+                own = {name: it for name, it in bindings.items() if it.folder == folder}
+                return self._cluster_maps[folder].snapshot(own)
+        return None
 
     @cached_property
-    def _cluster_mapper(self) -> "ClusterMapper":
-        # Import lazily: a machine without a cluster needs no HTTP client.
-        from engine.integrations.kubernetes.watch.mapping import ClusterMapper
-
-        return ClusterMapper()
+    def _cluster_maps(self) -> dict[str, ClusterMap]:
+        return {}
 
     def _walked(self) -> list[WalkedService]:
         if self._current is None:

@@ -1,14 +1,18 @@
 """A cheap summary of the host that changes when a service may have come, gone or moved."""
 
-import os
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.core.integrations import ExtensionPoint
+from engine.host import files
+from engine.host.identity import own_pid
 from engine.host.procfs import PROC, read_listening_ports, read_process_stat
 
-_UNIT_DIRECTORIES = (Path("/etc/systemd/system"), Path("/run/systemd/generator"))
-"""systemd creates the second again at each ``daemon-reload``."""
+MAX_PROCESSES = 65_536
+DEFINITION_DIRECTORIES = ExtensionPoint[tuple[str, ...]]("definition_directories")
+"""The directories whose time of change shows that an orchestrator's definitions have changed."""
 
 
 class Fingerprint(NamedTuple):
@@ -29,12 +33,12 @@ class FingerprintReader:
 
     def read(self) -> Fingerprint:
         """Return the current fingerprint."""
-        pids = (int(it) for it in os.listdir(self._proc) if it.isdigit())  # noqa: PTH208
+        pids = (int(it) for it in files.names(self._proc, MAX_PROCESSES) if it.isdigit())
         self._is_leader = {it: self._classify(it) if it in self._is_leader else None for it in pids}
         units_ns = 0
-        for directory in _UNIT_DIRECTORIES:
+        for directory in chain(*DEFINITION_DIRECTORIES.all.values()):
             with suppress(OSError):
-                units_ns += directory.stat().st_mtime_ns
+                units_ns += files.status(directory).st_mtime_ns
         leaders = frozenset(pid for pid, leads in self._is_leader.items() if leads)
         return Fingerprint(leaders, read_listening_ports("self", self._proc), units_ns)
 
@@ -43,7 +47,7 @@ class FingerprintReader:
         if (known := self._is_leader[pid]) is not None:
             return known
         stat = read_process_stat(pid, self._proc)
-        if stat is None or stat.process_group != pid or stat.parent_pid == os.getpid():
+        if stat is None or stat.process_group != pid or stat.parent_pid == own_pid():
             return False
         parent = read_process_stat(stat.parent_pid, self._proc)
         return parent is None or parent.name != stat.name

@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.host.read import proc
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.health_and_metrics import TIMEOUT_S, with_health
 from engine.config.discovery.http_endpoints import pages_of
@@ -26,11 +25,12 @@ from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
-from engine.integrations.process.binding import UnmanagedProcess
+from engine.host.processes import proc_link
+from engine.platforms.definitions import Definition
 from engine.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.remediation.resources.bindings import has_no_manager
 from engine.server.discovery.host_definitions import (
     QUERY_ERRORS,
-    Definition,
     is_undefined,
     read_definition,
 )
@@ -116,8 +116,8 @@ class HostScanner:
         self._known[key] = replace(known, ports=service.ports or known.ports)
 
     def _is_ad_hoc(self, key: str, service: DiscoveredService) -> bool:
-        if isinstance(binding_of(service.resource), UnmanagedProcess):
-            return proc.link(f"/proc/{service.pid}/fd/1").startswith(("/dev/pts/", "/dev/tty"))
+        if has_no_manager(binding_of(service.resource)):
+            return proc_link(service.pid, "fd/1").startswith(("/dev/pts/", "/dev/tty"))
         return self._known[key].definition.is_interactive and not service.ports
 
     async def _with_health(
@@ -186,7 +186,7 @@ def ended_processes(settings: EngineSettings, status: ReportedFleetStatus) -> se
         for it in status.services
         if not it.alive
         and it.name not in status.unread
-        and isinstance(settings.resources.get(it.name), UnmanagedProcess)
+        and has_no_manager(settings.resources.get(it.name))
     }
 
 

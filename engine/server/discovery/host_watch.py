@@ -10,7 +10,7 @@ from engine.config.host_changes import HostDifferences, HostScan, missing_calls
 from engine.config.loader import EngineSettings, with_discovered_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.types import WorkloadsChanged
-from engine.integrations.process.find import MIN_WORKER_AGE_MS, SHORT_LIVED
+from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_scanner import HostScanner, ended_processes
 from engine.topology.model import Connection, Omission
@@ -23,6 +23,8 @@ PORT_RETRY_S = 60.0
 """How long every comparison tests a new port on which the health check does not pass yet."""
 MISSING_WATCH_S = 1_800.0
 """How long scans stay frequent after a service has vanished from them but is still defined."""
+MISSING_BACK_OFF = 10
+"""Those scans are apart by this fraction of the time since the service vanished."""
 SCAN_TIMEOUT_S = 120.0
 
 log = structlog.get_logger()
@@ -39,7 +41,7 @@ class HostWatch:
         self._hints: object = None
         self._missing_s: dict[str, float] = {}
         self._scanned_s = self._opened_s = self._changed_s = float("-inf")
-        self._is_unsure = False
+        self._interval_s = IDLE_SCAN_S
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
@@ -64,7 +66,7 @@ class HostWatch:
         inputs = (fleet, set(status.unread), ended, needs, is_fixing)
         hints = (calls, [it.exit for it in status.services])
         has_changed = (fingerprint, hints) != (self._fingerprint, self._hints)
-        interval_s = CHANGED_SCAN_S if has_changed or self._is_unsure else IDLE_SCAN_S
+        interval_s = CHANGED_SCAN_S if has_changed else self._interval_s
         next_s = min(self._scanned_s + interval_s, self._differences.next_due_s)
         if (
             not self._may_have_moved(fingerprint, now_s)
@@ -73,7 +75,7 @@ class HostWatch:
         ):
             return []
         self._fingerprint, self._inputs, self._hints = fingerprint, inputs, hints
-        self._scanned_s, self._is_unsure = now_s, True
+        self._scanned_s, self._interval_s = now_s, CHANGED_SCAN_S
         try:
             async with asyncio.timeout(SCAN_TIMEOUT_S):
                 scan = await self._scanner.scan(settings, fleet, status)
@@ -84,20 +86,23 @@ class HostWatch:
         # No process changes when a service that is already down is deleted.
         missing = {it.workload for it in fleet.service if it.is_on_host} - scan.found.keys()
         self._missing_s = {it: self._missing_s.get(it, now_s) for it in missing}
-        is_missing = any(now_s - it < MISSING_WATCH_S for it in self._missing_s.values())
+        missing_s = now_s - max(self._missing_s.values(), default=float("-inf"))
         self._changed_s = now_s if has_changed else self._changed_s
         # A worker without a port becomes a service by its age, which changes no fingerprint.
         is_aging = now_s - self._changed_s <= MIN_WORKER_AGE_MS / 1_000 and any(
             it.reason == SHORT_LIVED for it in self.omissions
         )
         # From inside a container, the fingerprint does not show the processes of the services.
-        self._is_unsure = (
+        is_unsure = (
             has_changed
             or bool(scan.moved)
-            or is_missing
             or is_aging
             or not any(it.pid for it in scan.found.values())
         )
+        if not is_unsure:
+            is_missing = missing_s < MISSING_WATCH_S
+            backed_off_s = max(CHANGED_SCAN_S, missing_s / MISSING_BACK_OFF)
+            self._interval_s = backed_off_s if is_missing else IDLE_SCAN_S
         if is_fixing:  # A fix may replace a container, and a new fleet would wait for the fix.
             scan, calls = HostScan(moved=scan.moved), []
         left_out = self._differences.left_out

@@ -25,7 +25,7 @@ from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler
-from engine.integrations.kubernetes.binding import Kubernetes
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.delivery.change_socket import follow_changes, records_changes
 from engine.server.delivery.check_socket import follow_checks, has_checks
@@ -179,8 +179,8 @@ class LiveTelemetrySources:
             if settings.promise is not None:
                 names.note_host(settings.promise.host or host_in(settings.promise.url))
             for service, binding in settings.resources.items():
-                if isinstance(binding, Kubernetes):
-                    names.set_namespace(service, binding.namespace)
+                if isinstance(binding, OrchestratorBinding) and binding.cluster_namespace:
+                    names.set_namespace(service, binding.cluster_namespace)
         self._fleet_names = names
         self._limits = {
             ((names and names.match(it.service)) or it.service, it.metric): self.register.add(

@@ -4,7 +4,6 @@ The log of a service that is bound to a systemd unit, a container or a Deploymen
 further configuration.
 """
 
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -17,29 +16,26 @@ from engine.config.host_services import host_service
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
 from engine.core.io.service_files import open_service_file
-from engine.integrations.docker.binding import Compose, Docker
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.systemd.binding import Systemd
-from engine.integrations.systemd.logs import recent_journal_line
+from engine.host import files
+from engine.integrations.docker.log_stream import DockerLogs
+from engine.integrations.docker.logs import docker_logs
+from engine.integrations.systemd.journal import JournalFollower, JournalUnit
+from engine.integrations.systemd.logs import journalctl, recent_journal_line
 from engine.platforms.accounts import account_of
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.registry import logs_module
 from engine.remediation.resources.bindings import Binding
 from engine.server.checks.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
-from engine.server.telemetry.docker_log_stream import DockerLogs
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, LineSource
 from engine.telemetry.log_commands import (
+    LOG_STREAMS,
     Argv,
     CommandLog,
-    JournalFollower,
-    JournalUnit,
     LogOpener,
-    docker_logs,
     fixed_command,
-    journalctl,
 )
 from engine.telemetry.log_rotation import tail_of
 from engine.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
@@ -78,7 +74,6 @@ class LogSources:
         self.taps: dict[str, LogTap] = {}
         """For each of those logs, the reader that fills ``access_streams``."""
         self.access_streams: list[AccessLogStream] = []
-        self._docker = DockerLogs()
         self.logs: list[FollowedLog] = []
         self.commands: list[CommandLog] = []
         self._clock = clock
@@ -88,7 +83,7 @@ class LogSources:
         by_file: dict[str, list[LogFile]] = {}
         for log in settings.log:
             if log.path:
-                by_file.setdefault(os.path.realpath(log.path), []).append(log)
+                by_file.setdefault(files.real_path(log.path), []).append(log)
             else:
                 self._follow_named(log)
         for logs in by_file.values():
@@ -98,9 +93,10 @@ class LogSources:
         # there.
         journalled = {log.service for log in settings.log if not log.path}
         for service, binding in settings.resources.items():
-            if isinstance(binding, Systemd) and service not in journalled:
-                units = self._units.setdefault((binding.user, binding.owner), {})
-                units[_full_unit_name(binding.unit)] = service
+            hosted = host_service(binding)
+            if hosted is not None and hosted.unit and service not in journalled:
+                units = self._units.setdefault((hosted.is_user_unit, hosted.owner), {})
+                units[_full_unit_name(hosted.unit)] = service
             elif (
                 isinstance(binding, OrchestratorBinding)
                 and binding.keeps_log
@@ -109,16 +105,12 @@ class LogSources:
                 chosen = partial(speaks, service) if speaks is not None else None
                 name, argv = logs_module(binding).follow(binding, chosen)
                 _, any_instance = logs_module(binding).follow(binding, None)
-                if isinstance(binding, Kubernetes) and name in self.behind_rights:
+                if binding.is_in_cluster and name in self.behind_rights:
                     name += f" ({service})"  # Another namespace has a workload of this name.
                 self._ask(name, service, argv, shown=any_instance)
-                if isinstance(binding, (Docker, Compose)):
-                    self.openers[name] = self._docker.opener(binding, argv)
-                elif isinstance(binding, Kubernetes) and chosen is not None:
-                    # Import lazily: only the actuator needs an HTTP client for a cluster.
-                    from engine.integrations.kubernetes.watch import pod_logs
-
-                    self.openers[name] = pod_logs.pod_log_opener(binding, chosen)
+                stream = LOG_STREAMS.of(binding.folder)
+                if stream is not None and (opener := stream(binding, argv, chosen)):
+                    self.openers[name] = opener
         for (user, owner), units in self._units.items():
             with suppress(StateUnavailableError):  # The unit's state reports a missing user.
                 self._follow_units(units, account_of(owner).pw_uid if owner else None, user=user)
@@ -144,7 +136,7 @@ class LogSources:
         elif log.container:
             name, argv = f"of container {log.container}", docker_logs(log.container)
             self._ask(name, log.service, argv, log.level)
-            self.openers[name] = self._docker.opener(log.container, argv)
+            self.openers[name] = DockerLogs().opener(log.container, argv)
         else:
             argv = fixed_command(log.command)
             self._run(" ".join(log.command), log.service, argv, None, log.level, (log.service,))

@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 import structlog
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.aws.bindings import Binding
 from engine.core.aws.circuit import CircuitBreaker
 from engine.core.aws.clients import Client, error_code
 from engine.core.aws.instances import AwsFleetStatus, AwsInstanceReader
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.remediation.resources.bindings import Binding, on_aws
-from engine.remediation.resources.releases import ReleaseHistory
+from engine.platforms.release_history import ReleaseHistory
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 
@@ -34,7 +34,7 @@ class AwsStatus:
 
     def __init__(
         self,
-        bindings: Mapping[str, Binding],
+        bindings: Mapping[str, object],
         client: Callable[[str], Client],
         see: Callable[[Observation], None],
         clock: Clock,
@@ -43,7 +43,7 @@ class AwsStatus:
     ) -> None:
         self._source = (register or SourceRegister()).add("status on AWS", round(1_000 * POLL_S))
         self.circuit = CircuitBreaker()
-        self._bindings = on_aws(bindings)
+        self._bindings = {name: it for name, it in bindings.items() if isinstance(it, Binding)}
         self._runs = AwsInstanceReader(client)
         self._see = see
         self._clock = clock

@@ -10,7 +10,7 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetSt
 from engine.core.clock import Clock
 from engine.core.paths import socket_name
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler
-from engine.remediation.actuator.status_socket import FOLLOW_REQUEST
+from engine.platforms.status_protocol import FOLLOW_REQUEST
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 

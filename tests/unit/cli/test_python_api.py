@@ -22,6 +22,7 @@ from engine.core.net.token import load_or_create_token
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.sections import certificate_file
+from engine.integrations.command import read as command_read
 from engine.integrations.command.binding import CommandBinding
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.channels.command import CommandChannel
@@ -260,7 +261,7 @@ async def test_the_actuator_controls_a_service_through_the_executor_example(
     commands = {name: script + table[name][2:] for name in ("status", "restart", "roll_back")}
     limits = {"within_s": {"status": 60}}
     binding = msgspec.convert(table | commands | limits, CommandBinding)
-    assert not (await user_commands.look(binding)).alive
+    assert not (await command_read.look(binding)).alive
 
     assert await user_commands.change(binding.restart, 60, lambda _: None) == 0
     assert (program / "restart-requested").exists()
@@ -268,12 +269,12 @@ async def test_the_actuator_controls_a_service_through_the_executor_example(
     roll_back = [word.format(release="1.4.1") for word in binding.roll_back]
     assert await user_commands.change(roll_back, 60, lambda _: None) == 0
     (program / "pid").write_text(str(os.getpid()))
-    state = await user_commands.look(binding)
+    state = await command_read.look(binding)
     assert (state.alive, state.pid, state.release) == (True, os.getpid(), "1.4.1")
 
     (program / "pid").write_text("not a number")
     with pytest.raises(StateUnavailableError):
-        await user_commands.look(binding)
+        await command_read.look(binding)
 
 
 class ExitingExecutor:

@@ -28,6 +28,7 @@ from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, HostWorkload, Policy, WorkloadsChanged
 from engine.incidents.views.fleet_notices import FleetNotices
+from engine.platforms import definitions
 from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
@@ -39,7 +40,7 @@ from engine.platforms.tool_query import ToolOutput
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.checks.machine_monitor import MachineMonitor
-from engine.server.discovery import host_definitions, host_scanner
+from engine.server.discovery import host_scanner
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_watch import HostWatch
 from engine.server.telemetry.log_sources import LogSources
@@ -150,7 +151,7 @@ class Host:
 def host(tmp_path, monkeypatch):
     host = Host(tmp_path)
     monkeypatch.setattr(host_scanner, "list_services", host.list_services)
-    monkeypatch.setattr(host_definitions, "query_tool", host.query_tool)
+    monkeypatch.setattr(definitions, "query_tool", host.query_tool)
     return host
 
 
@@ -555,7 +556,7 @@ async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
 
     await host.after()
     monkeypatch.setattr("engine.platforms.tools.tool_stdout", as_owner)
-    monkeypatch.setattr(host_definitions, "query_tool", None)
+    monkeypatch.setattr(definitions, "query_tool", None)
     host.start("notes", type="systemd", unit="notes.service", user=True, owner="deploy")
     assert "notes" in await host.after()
     host.delete("notes")

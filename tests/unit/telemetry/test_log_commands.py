@@ -10,7 +10,9 @@ import pytest
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.integrations.kubernetes.logs import follow
+from engine.integrations.docker.logs import docker_logs
+from engine.integrations.kubernetes.logs import follow, kubectl_logs
+from engine.integrations.systemd.logs import journalctl
 from engine.remediation.resources.bindings import Kubernetes, Systemd
 from engine.server.telemetry import shared_log
 from engine.server.telemetry.log_socket import serve_log_socket
@@ -19,7 +21,7 @@ from engine.telemetry import log_commands
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
-from engine.telemetry.log_commands import CommandLog, docker_logs, journalctl, kubectl_logs
+from engine.telemetry.log_commands import CommandLog
 from engine.telemetry.records import LogRecord
 from engine.telemetry.source_register import SourceRegister
 from tests.until import until

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from engine.integrations.command.read import look
 from engine.platforms import user_commands
 from engine.platforms.command_safety import objection_to
 from engine.platforms.observed_state import StateUnavailableError
@@ -15,7 +16,6 @@ from engine.platforms.user_commands import (
     MAX_OUTPUT_BYTES,
     CommandTimeoutError,
     change,
-    look,
 )
 from engine.remediation.resources.bindings import CommandBinding, CommandTimeouts
 from tests.until import until

@@ -3,14 +3,16 @@
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.integrations.supervisord.state import (
+    logged_signal,
+    previous_exit,
+    state_from_supervisord,
+)
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.status_parsing import (
-    logged_signal,
     pid_in,
-    previous_exit,
     release_in,
     state_from_command,
-    state_from_supervisord,
 )
 
 

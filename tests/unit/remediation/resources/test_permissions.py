@@ -4,7 +4,8 @@ from pathlib import Path
 
 import yaml
 
-from engine.integrations.kubernetes.rights import role_for
+from engine.integrations.kubernetes.rights import role, role_for
+from engine.integrations.systemd.rights import polkit_rule, sudoers_line
 from engine.remediation.resources.bindings import (
     Binding,
     Compose,
@@ -14,10 +15,7 @@ from engine.remediation.resources.bindings import (
     Systemd,
 )
 from engine.remediation.resources.permissions import (
-    polkit_rule,
     required_permissions,
-    role,
-    sudoers_line,
 )
 
 

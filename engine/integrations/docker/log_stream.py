@@ -1,21 +1,19 @@
 """Follows container logs through Docker's API socket, which needs no process for each log.
 
-The requests use HTTP/1.0, so Docker sends each stream without chunked encoding. See
-https://docs.docker.com/reference/api/engine/ for the routes and the frame format.
+See https://docs.docker.com/reference/api/engine/ for the frame format.
 """
 
 import asyncio
-import time
-from collections.abc import AsyncGenerator, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
 from typing import NamedTuple
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 import msgspec
 
+from engine.host import clock
+from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
 from engine.telemetry.log_commands import (
     READ_BYTES,
     Argv,
@@ -28,7 +26,6 @@ from engine.telemetry.logs import LineAssembler
 __all__ = ["DockerLogs"]
 
 RESPONSE_TIMEOUT_S = 30.0
-MAX_LIST_BYTES = 8 << 20
 MAX_CONTAINERS = 64
 """Containers of one service that are followed at the same time."""
 MAX_QUEUED_CHUNKS = 16
@@ -68,10 +65,6 @@ class _Selector(NamedTuple):
 class DockerLogs:
     """Opens the logs of containers, through the local Docker socket if ``docker`` uses one."""
 
-    def __init__(self) -> None:
-        self._socket: str | None = None
-        self._lock = asyncio.Lock()
-
     def opener(self, binding: Docker | Compose | str, argv: Argv) -> LogOpener:
         """Return a function that opens the log of a service or a container.
 
@@ -85,7 +78,7 @@ class DockerLogs:
 
         @asynccontextmanager
         async def opened(since_s: int) -> AsyncGenerator[CommandOutput]:
-            socket = await self._find_socket()
+            socket = await client.local_socket()
             if not socket:
                 async with command_output(argv(since_s)) as output:
                     yield output
@@ -97,18 +90,6 @@ class DockerLogs:
                 await stream.close()
 
         return opened
-
-    async def _find_socket(self) -> str:
-        """Return the socket that ``docker`` would use, or an empty string for a remote daemon."""
-        async with self._lock:
-            if self._socket is None:
-                argv = ("docker", "context", "inspect", "--format", "{{.Endpoints.docker.Host}}")
-                address = ""
-                with suppress(StateUnavailableError):
-                    address = (await tools.tool_stdout(argv, RESPONSE_TIMEOUT_S)).strip()
-                is_local = address.startswith("unix://")
-                self._socket = address.removeprefix("unix://") if is_local else ""
-            return self._socket
 
 
 class _ServiceLog:
@@ -149,11 +130,11 @@ class _ServiceLog:
 
     async def _follow_containers(self, since_s: int) -> None:
         name, labels = self._selector
-        opened_ns = since_s * 10**9 or time.time_ns()
+        opened_ns = since_s * 10**9 or clock.time_ns()
         wanted = {"label": labels} if labels else {"container": (name,)}
         filters = {"type": ("container",), "event": ("start", "die", "destroy"), **wanted}
         # Subscribe before listing, so that no container starts unnoticed in between.
-        async with _get(self._socket, "/events", {"filters": _json(filters)}) as events:
+        async with client.stream(self._socket, "/events", {"filters": filters}) as events:
             running, ended_ns = set[str](), dict[str, int]()
             for container in await self._list():
                 if container.is_running:
@@ -178,11 +159,8 @@ class _ServiceLog:
     async def _list(self) -> list[_Container]:
         name, labels = self._selector
         path = f"/containers/{quote(name, safe='')}/json" if name else "/containers/json"
-        query = {} if name else {"all": "1", "filters": _json({"label": labels})}
-        body = b""
-        async with asyncio.timeout(RESPONSE_TIMEOUT_S), _get(self._socket, path, query) as response:
-            while len(body) < MAX_LIST_BYTES and (chunk := await response.read(READ_BYTES)):
-                body += chunk
+        query: client.Query = {} if name else {"all": "1", "filters": {"label": labels}}
+        body = await client.get(self._socket, path, query, RESPONSE_TIMEOUT_S)
         if name:
             return [msgspec.json.decode(body, type=_Container)]
         return msgspec.json.decode(body, type=list[_Container])
@@ -199,7 +177,9 @@ class _ServiceLog:
         query |= {"since": f"{seconds}.{nanoseconds:09}"} if since_ns else {"tail": "0"}
         frames, lines = _FrameDecoder(), LineAssembler()
         try:
-            async with _get(self._socket, f"/containers/{quote(container)}/logs", query) as output:
+            async with client.stream(
+                self._socket, f"/containers/{quote(container)}/logs", query
+            ) as output:
                 while chunk := await output.read(READ_BYTES):
                     if found := lines.feed(frames.feed(chunk)):
                         await self._chunks.put(b"\n".join((*found, b"")))
@@ -238,36 +218,8 @@ class _FrameDecoder:
             at += FRAME_HEADER_BYTES
 
 
-def _json(value: object) -> str:
-    return msgspec.json.encode(value).decode()
+def _opener(binding: Docker | Compose, argv: Argv, _chosen: object) -> LogOpener:
+    return DockerLogs().opener(binding, argv)
 
 
-@asynccontextmanager
-async def _get(
-    socket: str, path: str, query: Mapping[str, str]
-) -> AsyncGenerator[asyncio.StreamReader]:
-    """Send a GET request to Docker, and yield the body of the response.
-
-    Raises:
-        FileNotFoundError: The container does not exist, or is being removed.
-        OSError: Docker cannot be reached or rejects the request.
-    """
-    try:
-        reader, writer = await asyncio.open_unix_connection(socket)
-    except OSError as error:
-        raise OSError(f"cannot connect to Docker at {socket}: {error.strerror}") from None
-    try:
-        writer.write(f"GET {path}?{urlencode(query)} HTTP/1.0\r\nHost: docker\r\n\r\n".encode())
-        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
-            try:
-                head = await reader.readuntil(b"\r\n\r\n")
-            except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-                raise OSError("Docker closed the connection") from None
-            status = head[9:12]
-            if status != b"200":
-                message = (await reader.read(200)).decode(errors="replace").strip()
-                failure = FileNotFoundError if status in (b"404", b"409") else OSError
-                raise failure(f"Docker responded with {status.decode(errors='replace')}: {message}")
-        yield reader
-    finally:
-        writer.transport.abort()
+LOG_STREAM = _opener

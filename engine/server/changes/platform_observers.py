@@ -1,4 +1,4 @@
-"""Creates the observer of the services that run in Docker containers."""
+"""Creates the observers that the services' orchestrators provide."""
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -9,17 +9,16 @@ from engine.consensus.cluster.policy import automation_for
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import Policy
-from engine.integrations.docker.binding import Compose, Docker
-from engine.integrations.docker.observer import ContainerObserver
+from engine.platforms.observers import OBSERVERS, ObserverInputs
 from engine.remediation.resources.bindings import LocalBinding
 
 SETTINGS_INTERVAL_S = 30.0
 """How often the settings are read again while they allow no tags."""
 
 
-def container_bindings(bindings: Mapping[str, LocalBinding]) -> dict[str, Docker | Compose]:
+def container_bindings(bindings: Mapping[str, LocalBinding]) -> dict[str, LocalBinding]:
     """Return the bindings of the services that run in containers."""
-    return {name: it for name, it in bindings.items() if isinstance(it, Docker | Compose)}
+    return {name: it for name, it in bindings.items() if it.is_container}
 
 
 def container_observers(
@@ -29,8 +28,20 @@ def container_observers(
     trusted: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Observer]:
     """Create the observer of containers, if any service runs in one."""
-    if containers := container_bindings(bindings):
-        yield ContainerObserver(containers, revision_of, _TagPermission(paths), trusted)
+    return platform_observers(container_bindings(bindings), paths, revision_of, trusted)
+
+
+def platform_observers(
+    bindings: Mapping[str, LocalBinding],
+    paths: DataPaths,
+    revision_of: Callable[[str], str] | None,
+    trusted: Callable[[], Collection[str]] = tuple,
+) -> Iterator[Observer]:
+    """Create the observers of each orchestrator that runs one of the services."""
+    for folder in sorted({it.folder for it in bindings.values()}):
+        if create := OBSERVERS.of(folder):
+            own = {name: it for name, it in bindings.items() if it.folder == folder}
+            yield from create(ObserverInputs(own, revision_of, _TagPermission(paths), trusted))
 
 
 class _TagPermission:

@@ -1,0 +1,5 @@
+"""Provides the map of the watched namespaces."""
+
+from engine.integrations.kubernetes.watch.mapping import ClusterMapper
+
+CLUSTER_MAP = ClusterMapper

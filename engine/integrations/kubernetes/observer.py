@@ -1,0 +1,14 @@
+"""Provides the observers of the workloads' namespaces."""
+
+from collections.abc import Sequence
+
+from engine.changes.observer import Observer
+from engine.integrations.kubernetes.changes.observer import kubernetes_observers
+from engine.platforms.observers import ObserverInputs
+
+
+def _observers(inputs: ObserverInputs) -> Sequence[Observer]:
+    return kubernetes_observers(inputs.bindings)
+
+
+OBSERVER = _observers

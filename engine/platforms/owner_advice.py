@@ -1,0 +1,31 @@
+"""The extension point for advice about a service that a deployment tool, such as Helm, owns. No I/O."""
+
+from collections.abc import Callable
+from typing import Any, NamedTuple, Protocol
+
+from engine.changes.observer import ChangeOwner
+from engine.consensus.cluster.findings import OrchestratorFinding
+from engine.core.integrations import ExtensionPoint
+
+
+class _Remedy(Protocol):
+    def __call__(
+        self,
+        finding: OrchestratorFinding,
+        binding: Any,  # noqa: ANN401 -- of its own kind
+        owner: ChangeOwner | None,
+        *,
+        is_release: bool,
+    ) -> str: ...
+
+
+class OwnerAdvice(NamedTuple):
+    """An orchestrator's advice, which respects the owner of a service."""
+
+    remedy: _Remedy
+    """Returns the next step for a finding, without a command that the owner would undo."""
+    source: Callable[[ChangeOwner], str]
+    """Names the place in which a person changes the service."""
+
+
+OWNER_ADVICE = ExtensionPoint[OwnerAdvice]("owners")
