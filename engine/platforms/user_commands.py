@@ -8,23 +8,18 @@ stopped.
 
 import asyncio
 import os
-import pwd
 import shlex
-import shutil
 import signal
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 import structlog
 
 from engine.core.process.priority import normal_priority_hook
+from engine.host import files, identity, kernel
 from engine.host.procfs import read_boot_time_s, read_process_stat, ticks_per_second
-from engine.integrations.command.binding import CommandBinding
 from engine.platforms.command_safety import objection_to
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.status_parsing import pid_in, state_from_command
 
 MAX_OUTPUT_BYTES = 16_384
 KILL_GRACE_S = 2.0
@@ -36,23 +31,6 @@ log = structlog.get_logger()
 
 class CommandTimeoutError(TimeoutError):
     """A command timed out and was killed together with its process group."""
-
-
-async def look(binding: CommandBinding) -> ObservedState:
-    """Run the status command and return the service's state.
-
-    Raises:
-        StateUnavailableError: The command may not be run, timed out, or gave no usable result.
-    """
-    try:
-        code, output = await capture_output(binding.status, binding.limits.status)
-    except CommandTimeoutError as error:
-        raise StateUnavailableError(str(error), f"time {' '.join(binding.status)}") from None
-    except OSError as error:
-        why, _, mend = str(error).partition("; run: ")
-        raise StateUnavailableError(why, mend) from None
-    pid = pid_in(output)
-    return state_from_command(code, output, {pid: process_start_time(pid)} if pid else {})
 
 
 async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
@@ -169,20 +147,19 @@ def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
 def missing_interpreter(program: str) -> str:
     """Return the interpreter that a script's first line names, if it cannot be found, or else ""."""
     try:
-        with Path(program).open("rb") as file:
-            line = file.readline(256)
+        line = files.read_regular(program, 256).data.partition(b"\n")[0]
     except OSError:
         return ""  # A program may be executable without being readable.
     words = os.fsdecode(line[2:]).split() if line.startswith(b"#!") else []
     needed = words[:1]
     if needed and needed[0].endswith("/env"):
         needed += [it for it in words[1:] if not it.startswith("-") and "=" not in it][:1]
-    return next((it for it in needed if shutil.which(it, path=SEARCH_PATH) is None), "")
+    return next((it for it in needed if files.which(it, SEARCH_PATH) is None), "")
 
 
 def _home() -> str:
     try:
-        return pwd.getpwuid(os.geteuid()).pw_dir
+        return identity.account(identity.own_uid()).pw_dir
     except KeyError:
         return "/"
 
@@ -236,9 +213,7 @@ def process_start_time(pid: int) -> tuple[str, int]:
     stat = read_process_stat(pid)
     if stat is None or (booted_s := read_boot_time_s()) is None:
         return "", 0
-    try:
-        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    except OSError:
+    if not (boot_id := kernel.text("sys/kernel/random/boot_id").strip()):
         return "", 0
     ticks = stat.start_ticks
     return f"{ticks} {boot_id}", booted_s * 1_000 + ticks * 1_000 // ticks_per_second()

@@ -2,10 +2,11 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding
 from engine.platforms.names import MaxReplicas, check_name
 
 __all__ = ["Compose", "Docker"]
@@ -18,15 +19,22 @@ class _ContainerBinding(OrchestratorBinding, frozen=True):
     """Base class for Docker and Compose bindings, whose state is read in one query."""
 
     may_be_far: ClassVar[bool] = True
+    is_container: ClassVar[bool] = True
 
     @property
     def read_with(self) -> str:
         """The key that groups services into one status query. All Docker containers share one key."""
         return "docker"
 
+    def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
+        """Return the command that prints the end of the container's log."""
+        return ("docker", "logs", f"--tail={lines}", container) if container else ()
+
 
 class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="docker"):
     """A Docker container, or a Podman container that is managed through the ``docker`` tool."""
+
+    vanishes_on_crash: ClassVar[bool] = True
 
     container: str
     """The container's name."""
@@ -34,6 +42,11 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
     def __post_init__(self) -> None:
         """Validate the container name."""
         check_name("container", self.container, _CONTAINER, "orders")
+
+    @property
+    def recent_log_line(self) -> str:
+        """The command for the end of the container's log."""
+        return shlex.join(("docker", "logs", f"--tail={RECENT_LOG_LINES}", self.container))
 
     def line_for(self, action: Action) -> str:
         """Return the ``docker`` command for ``action``."""
@@ -44,6 +57,8 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
 
 class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):
     """A service of a Compose project."""
+
+    has_named_replicas: ClassVar[bool] = True
 
     project: str
     """The project name, as shown by ``docker compose ls``."""
@@ -66,6 +81,16 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
     def most_runs(self) -> int:
         """The maximum number of containers."""
         return self.most_replicas
+
+    @property
+    def recent_log_line(self) -> str:
+        """The command for the end of the containers' logs."""
+        project = ("docker", "compose", "-p", self.project)
+        return shlex.join((*project, "logs", f"--tail={RECENT_LOG_LINES}", self.service))
+
+    def replica_line(self, verb: str, replica: str) -> str:
+        """Return the command for one container."""
+        return f"docker {verb} {replica}"
 
     def line_for(self, action: Action) -> str:
         """Return the ``docker compose`` command for ``action``."""

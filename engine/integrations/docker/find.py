@@ -1,9 +1,7 @@
 """Discovery of containers with the user's ``docker`` tool."""
 
-import os
-import time
 from collections.abc import Awaitable, Callable, Iterable
-from itertools import islice
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -12,11 +10,12 @@ import msgspec
 
 from engine.core.io.command_output import parse_json_output
 from engine.core.procfs.tcp import TcpState
+from engine.host import clock, files, identity
+from engine.host.processes import MAX_PROC_BYTES, proc_path, proc_text
 from engine.host.procfs import read_tcp_sockets
-from engine.integrations.docker import inventory
-from engine.integrations.docker.read import start_line
+from engine.integrations.docker import client, inventory
+from engine.integrations.docker.read import inspect_at, list_at, start_line
 from engine.integrations.docker.state import unix_ms
-from engine.integrations.kubernetes.inventory import is_local_host
 from engine.platforms.discovered import DiscoveryResult, pluralize
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.discovery_tools import (
@@ -24,6 +23,7 @@ from engine.platforms.discovery_tools import (
     parse_json_or_none,
     query_or_explain,
 )
+from engine.platforms.names import is_local_host
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
 __all__ = ["discover_containers", "docker_address", "docker_host", "questions"]
@@ -55,6 +55,11 @@ def questions(
     return [discover_containers(is_far=where.docker_is_far)]
 
 
+async def remote_host() -> str:
+    """Return the host name of a remote Docker daemon, or an empty string."""
+    return await docker_host() or ""
+
+
 async def docker_host() -> str | None:
     """Return the host name of the Docker daemon, without contacting it.
 
@@ -80,23 +85,18 @@ async def docker_address() -> str:
         answer = await query_tool("docker", "context", "inspect")
         return str(parse_json_output(answer.text)[0]["Endpoints"]["docker"]["Host"])
     except (ToolQueryError, ValueError, LookupError, TypeError):
-        return os.environ.get("DOCKER_HOST", "") or DEFAULT_ADDRESS
+        return identity.own_variable("DOCKER_HOST") or DEFAULT_ADDRESS
 
 
 async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     """Discover Docker's containers. For a remote daemon, process IDs and ports are left out."""
-    known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
-    if isinstance(known, DiscoveryResult):
-        if known.mend != DOCKER.for_silence:
-            return known
-        return msgspec.structs.replace(known, mend=start_line(await docker_address()))
-    ids = known.text.split()
+    listed = await _list_by_socket() or await _list_by_tool()
+    if isinstance(listed, DiscoveryResult):
+        return listed
+    ids, inspected = listed
     if not ids:
         return DiscoveryResult("docker", True, "no containers")
-    answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])
-    if isinstance(answer, DiscoveryResult):
-        return answer
-    found = parse_json_or_none(answer.text)
+    found = parse_json_or_none(inspected)
     if not isinstance(found, list):
         return DiscoveryResult("docker", False, "the output is not JSON", "docker inspect ID")
     for container in found:
@@ -114,6 +114,27 @@ async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     return DiscoveryResult("docker", True, said, services=services)
 
 
+async def _list_by_socket() -> tuple[list[str], str] | None:
+    """Return the containers' IDs and descriptions, or None if only ``docker`` can, or can explain why not."""
+    with suppress(OSError):
+        if socket := await client.local_socket():
+            ids = [it.partition("\t")[0] for it in (await list_at(socket)).splitlines()]
+            return ids, await inspect_at(socket, ids[:MAX_CONTAINERS])
+    return None
+
+
+async def _list_by_tool() -> tuple[list[str], str] | DiscoveryResult:
+    known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
+    if isinstance(known, DiscoveryResult):
+        if known.mend != DOCKER.for_silence:
+            return known
+        return msgspec.structs.replace(known, mend=start_line(await docker_address()))
+    if not (ids := known.text.split()):
+        return ids, ""
+    answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])
+    return answer if isinstance(answer, DiscoveryResult) else (ids, answer.text)
+
+
 def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
     """Return, by ID, whether each container accepts connections, where this host can see that."""
     found = {}
@@ -121,7 +142,7 @@ def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
         state = container.get("State", {})
         if not state.get("Pid"):
             continue
-        is_new = time.time() * 1_000 - unix_ms(str(state.get("StartedAt"))) < OPENS_PORT_MS
+        is_new = clock.time_s() * 1_000 - unix_ms(str(state.get("StartedAt"))) < OPENS_PORT_MS
         mode = str((container.get("HostConfig") or {}).get("NetworkMode"))
         listens = None if mode.startswith(("host", "container:")) else _listens(state["Pid"])
         if listens or (listens is not None and not is_new):
@@ -143,9 +164,8 @@ def _listens(pid: int) -> bool | None:
 
 
 def _unix_sockets(pid: int) -> list[list[str]]:
-    with Path(f"/proc/{pid}/net/unix").open(errors="replace") as file:
-        rows = (line.split() for line in islice(file, MAX_SOCKETS))
-        return [it for it in rows if len(it) > 3]
+    table = files.read_bytes(proc_path(pid, "net/unix"), MAX_PROC_BYTES).decode(errors="replace")
+    return [it for it in map(str.split, table.splitlines()[:MAX_SOCKETS]) if len(it) > 3]
 
 
 def _is_local_process(container: dict[str, Any]) -> bool:
@@ -154,7 +174,4 @@ def _is_local_process(container: dict[str, Any]) -> bool:
     It is not if Docker runs in a VM.
     """
     pid, name = container.get("State", {}).get("Pid"), str(container.get("Id") or "")
-    try:
-        return bool(name) and name in Path(f"/proc/{pid}/cgroup").read_text(errors="replace")
-    except OSError:
-        return False
+    return bool(name) and name in proc_text(str(pid), "cgroup")

@@ -1,15 +1,21 @@
-"""Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
+"""Reading of the state of all Docker containers and Compose services at once.
 
-import os
-import pwd
-import time
-from collections.abc import Iterable, Mapping, Sequence
+A local daemon is asked through its socket. Only for any other is ``docker`` started.
+"""
+
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from urllib.parse import quote
 
 import msgspec
 
+from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.lifecycle import ActionHold
+from engine.host import clock, identity
 from engine.host.halted import is_halted
-from engine.host.procfs import PROC
+from engine.host.processes import proc_text
+from engine.host.readings import reading
+from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.replicas import (
     current,
@@ -24,6 +30,7 @@ from engine.integrations.docker.state import (
     PS_FORMAT,
     ContainerExit,
     DockerContainer,
+    as_ps_output,
     in_project,
     matching_container_ids,
     parse_containers,
@@ -33,8 +40,10 @@ from engine.integrations.docker.state import (
     unix_ms,
 )
 from engine.platforms import tools
+from engine.platforms.accounts import user_name
 from engine.platforms.custom_parameters import replicas_parameter
-from engine.platforms.discovered import UNREACHABLE
+from engine.platforms.discovered import UNREACHABLE, one_line
+from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
@@ -54,8 +63,10 @@ __all__ = [
 
 EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""
+EXIT_HISTORY_S = 86_400
 _PODMAN_EVENTS = ("died", "remove")
 """Podman's names for the ``die`` and ``destroy`` events."""
+_EXITS = ("die", "died", "oom", "stop")
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
     "health_status",
@@ -72,9 +83,21 @@ because the format fields differ between versions.
 """
 
 
-def source(_binding: Docker | Compose) -> tuple["ContainerReader", Sequence[str]]:
-    """Return the reader for all containers and the command that watches for changes."""
-    return ContainerReader(), WATCH
+def source(_binding: Docker | Compose) -> tuple["ContainerReader", EventStream]:
+    """Return the reader for all containers and the stream that watches for changes."""
+    return ContainerReader(), ContainerEvents(WATCH)
+
+
+class ContainerEvents(EventStream):
+    """Triggers a poll on each event of a container."""
+
+    async def _hear(self) -> None:
+        if not (socket := await client.local_socket()):
+            await super()._hear()
+            return
+        filters = {"type": ["container"], "event": _CHANGES}
+        async with client.stream(socket, "/events", {"filters": filters}) as events:
+            await self._follow(events)
 
 
 class ContainerReader:
@@ -107,7 +130,7 @@ class ContainerReader:
         others = [it for project in projects for it in in_project(listed, project)]
         everything = {it.id: it for it in await inspect_containers((*wanted, *others))}
         found = {it: everything[it] for it in wanted if it in everything}
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = clock.time_ns() // 1_000_000
         busy = deploying(everything.values(), now_ms)
         self._remember(everything, listed, now_ms)
         self._ends = {name: end for name, end in self._ends.items() if name in found}
@@ -154,27 +177,34 @@ class ContainerReader:
         known, end = self._ends.get(container.id, ("", ContainerExit()))
         if known == run:
             return end
-        filters = (
-            f"container={container.id}",
-            "event=die",
-            "event=died",
-            "event=oom",
-            "event=stop",
-        )
-        now_s = time.time()
-        # Docker rounds "0s" down to a full second, which may exclude the exit event.
-        span = ("--since", "24h", "--until", f"{now_s:.6f}")
-        said = await tools.tool_stdout(
-            (
-                *("docker", "events", *span, "--format", "{{json .}}"),
-                *(word for one in filters for word in ("--filter", one)),
-            )
-        )
-        end = parse_exit_events(said)
+        now_s = clock.time_s()
+        end = parse_exit_events(await _exit_events(container.id))
         ended_ms = unix_ms(container.state.finished_at)
         if container.alive or now_s * 1_000 - ended_ms > EXIT_EVENTS_DELAY_MS:
             self._ends[container.id] = (run, end)
         return end
+
+
+@reading("docker.exit_events", classes=(StateUnavailableError,))
+async def _exit_events(container: str) -> str:
+    """Return the events of a container's exits in the last 24 hours, as lines of JSON."""
+    # Docker rounds "0s" down to a full second, which may exclude the exit event.
+    now_s = clock.time_s()
+    since, until = f"{now_s - EXIT_HISTORY_S:.0f}", f"{now_s:.6f}"
+    if socket := await client.local_socket():
+        wanted = {"container": [container], "event": _EXITS}
+        with _explained():
+            return await client.get(
+                socket, "/events", {"since": since, "until": until, "filters": wanted}
+            )
+    filters = (f"container={container}", *(f"event={it}" for it in _EXITS))
+    span = ("--since", "24h", "--until", until)
+    return await tools.tool_stdout(
+        (
+            *("docker", "events", *span, "--format", "{{json .}}"),
+            *(word for one in filters for word in ("--filter", one)),
+        )
+    )
 
 
 async def containers_of(binding: Docker | Compose) -> list[DockerContainer]:
@@ -217,16 +247,14 @@ def is_container_halted(container: DockerContainer) -> bool:
 def is_local(container: DockerContainer) -> bool:
     """Check whether a container runs on this machine, so that its process ID is valid here."""
     pid = container.state.pid
-    if not container.alive or not pid:
-        return False
-    try:
-        return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")
-    except OSError:
-        return False
+    return bool(container.alive and pid) and container.id in proc_text(pid, "cgroup")
 
 
 async def list_containers() -> str:
     """Return the output of ``docker ps --all`` in ``PS_FORMAT``."""
+    if socket := await client.local_socket():
+        with _explained():
+            return await list_at(socket)
     said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0)
     if said.code:
         raise StateUnavailableError(f"docker: {said.why}", _remedy(said.why.lower()))
@@ -255,10 +283,45 @@ async def _inspect(ids: Iterable[str]) -> str:
     wanted = tuple(dict.fromkeys(ids))
     if not wanted:
         return "[]"
+    if socket := await client.local_socket():
+        with _explained():
+            return await inspect_at(socket, wanted)
     said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
     if said.code and "no such" not in said.errors.lower():
         raise StateUnavailableError(f"docker: {said.why}", "docker ps")
     return said.output
+
+
+async def list_at(socket: str) -> str:
+    """Return all containers of a local daemon in ``PS_FORMAT``, or raise ``OSError``."""
+    try:
+        return as_ps_output(await client.get(socket, "/containers/json", {"all": "1"}))
+    except msgspec.DecodeError:
+        raise OSError("the list of containers is invalid") from None
+
+
+async def inspect_at(socket: str, ids: Iterable[str]) -> str:
+    """Return what ``docker inspect`` prints for the containers that still exist, or raise ``OSError``."""
+    found: list[str] = []
+    size = 0
+    for it in ids:
+        with suppress(FileNotFoundError):
+            found.append(await client.get(socket, f"/containers/{quote(it, safe='')}/json", {}))
+            if (size := size + len(found[-1])) >= MAX_BYTES:
+                raise OSError(f"the containers' descriptions exceed {MAX_BYTES >> 20} MiB")
+    if objection := output_size_error(text := f"[{','.join(found)}]"):
+        raise OSError(objection)
+    return text
+
+
+@contextmanager
+def _explained() -> Generator[None]:
+    """Convert a failed request into an error with the command that fixes it."""
+    try:
+        yield
+    except OSError as error:
+        remedy = _remedy(str(error).lower())
+        raise StateUnavailableError(f"docker: {one_line(str(error))}", remedy) from None
 
 
 def start_line(address: str) -> str:
@@ -268,7 +331,7 @@ def start_line(address: str) -> str:
 
 def _remedy(why: str) -> str:
     if "permission denied" in why:
-        return f"sudo usermod --append --groups docker {pwd.getpwuid(os.geteuid()).pw_name}"
+        return f"sudo usermod --append --groups docker {user_name(identity.own_uid())}"
     is_down = any(word in why for word in UNREACHABLE)
     return start_line(why) if is_down else "docker ps"
 

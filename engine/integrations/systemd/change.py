@@ -1,19 +1,18 @@
 """Restart of systemd units with ``systemctl``, and rollback through a release symlink."""
 
-import os
-import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 from engine.core.io.files import repoint_link
 from engine.core.types import Action, RestartService
+from engine.host import files, identity
 from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError, CompletedTool
 
-__all__ = ["change", "reload", "reload_unit_files"]
+__all__ = ["activate", "change", "reload", "reload_unit_files"]
 
 RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
@@ -40,7 +39,7 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     effect.begin()
     if back is None:
         return (await _systemctl(binding, "restart", effect.begun)).why
-    run, was = await _invocation_id(binding), link.readlink()
+    run, was = await _invocation_id(binding), Path(files.read_link(link))
     try:
         repoint_link(link, back)
     except OSError as error:
@@ -49,6 +48,20 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     if failure and await _invocation_id(binding) == run:
         repoint_link(link, was)  # Nothing restarted, so restore the link for the next start.
     return failure
+
+
+async def activate(
+    binding: Systemd,
+    action: RestartService,
+    effect: ActionContext,
+    *,
+    has_definition: bool,
+    reloads: bool,
+) -> str:
+    """Make a unit use restored files. Return the failure reason, or an empty string."""
+    if has_definition and (failure := await reload_unit_files(binding)):
+        return failure
+    return await (reload(binding, effect) if reloads else change(binding, action, effect))
 
 
 async def reload(binding: Systemd, effect: ActionContext) -> str:
@@ -74,7 +87,7 @@ async def _systemctl(
     argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
     said = await tools.run(argv, RESTART_TIMEOUT_S, begun)
     denied = any(word in said.errors.lower() for word in _DENIED)
-    if said.code and denied and not binding.user and os.geteuid() and shutil.which("sudo"):
+    if said.code and denied and not binding.user and identity.own_uid() and files.which("sudo"):
         sudo = ("sudo", "--non-interactive", "systemctl", verb, binding.unit)
         return await tools.run(sudo, RESTART_TIMEOUT_S, begun)
     return said
