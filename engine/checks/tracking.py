@@ -139,7 +139,7 @@ class ReportBuilder:
         working = [it for it in self._states.values() if not it.status.error]
         chains = [chain for it in working for chain in it.chains]
         findings = sorted(
-            (_with_chain(finding, chains) for it in working for finding in it.findings.values()),
+            (with_chain(finding, chains) for it in working for finding in it.findings.values()),
             key=lambda it: (-it.severity, it.since_ms),
         )
         return CheckReport(
@@ -231,7 +231,7 @@ def _limited_walk(walk: RequestWalk | None) -> RequestWalk | None:
     return walk and with_texts(walk, _limited_line)
 
 
-def _with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:
+def with_chain(finding: CheckFinding, chains: Sequence[RequestChain]) -> CheckFinding:
     """Add the walk of a critical finding's site or, if it names none, of its route or service."""
     if finding.chain or finding.severity is not FindingSeverity.CRITICAL:
         return finding

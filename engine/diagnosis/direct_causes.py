@@ -38,6 +38,8 @@ class Outage(NamedTuple):
     """The sites whose failure leads the incident. Empty if they are not known."""
     is_reproduced: bool = False
     """Whether walks have reproduced the cause of that failure."""
+    has_onset: bool = True
+    """False in a single inspection, which cannot tell what began together."""
 
 
 class DirectCause(NamedTuple):
@@ -87,7 +89,9 @@ def is_of_other_site(finding: TrackedFinding, outage: Outage) -> bool:
 
 
 def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:
-    """Check whether ``finding`` began at about the same time as ``outage``."""
+    """Check whether ``finding`` began at about the same time as ``outage``, or may have."""
+    if not outage.has_onset:
+        return True
     offset_ms = finding.onset_ms - outage.onset_ms
     return not finding.recorded.preexisting and -LEAD_MS <= offset_ms <= LAG_MS
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
 from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH, SECURITY_DENIAL
-from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE
+from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE, WALK_CAUSES
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
 from engine.consensus.state_machine.cause_status import is_specific
@@ -197,6 +197,25 @@ def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) ->
     return is_fault and other.service in needed
 
 
+def _is_beside_reproduced(subject: Candidate, other: Candidate, evidence: Evidence) -> bool:
+    """Check for a reproduced cause to which a finding of unknown age does not lead."""
+    check = _finding(subject).check
+    if evidence.outage.has_onset or check.is_reproduced or other.strength < Strength.CONFIRMED:
+        return False
+    if other.finding is not None:
+        return other.finding.check.is_reproduced
+    leads_to_it = check.id in WALK_CAUSES[other.cause].follows and _concerns(subject, other)
+    return not (leads_to_it and subject.strength is Strength.CONFIRMED)
+
+
+def _is_beside_walk(subject: Candidate, walked: Candidate, evidence: Evidence) -> bool:
+    return not (evidence.outage.has_onset or _concerns(subject, walked))
+
+
+def _concerns(subject: Candidate, walked: Candidate) -> bool:
+    return walked.service in (subject.service, *_finding(subject).affected)
+
+
 def _outranks_walk(walked: Candidate, ranked: Candidate, evidence: Evidence) -> bool:
     """Check for a top suspect that has more than the symptoms which the walk's cause explains."""
     hypotheses = evidence.agreed if evidence.ranking is None else evidence.ranking.hypotheses
@@ -227,6 +246,8 @@ RULES = (
          "a suspected change leads to this finding"),
     Rule("follows-finding", FINDING, OUT, FINDING, _follows_cause,
          "another finding leads to this one"),
+    Rule("beside-reproduced", FINDING + WARNING + OVERLOAD, OUT, FINDING + WALK,
+         _is_beside_reproduced, "its age is unknown, and a walk has reproduced another cause"),
     Rule("weaker-finding", WARNING + THREAT + OVERLOAD, OUT, FINDING, _is_cause,
          "a critical finding explains the incident"),
     Rule("weaker-than-warning", THREAT + OVERLOAD, OUT, WARNING, _is_cause,
@@ -247,6 +268,8 @@ RULES = (
          "so few requests may only coincide with the outage"),
     Rule("other-process", FINDING + WARNING, WEAKER, PROCESS, _is_other_death,
          "an unrelated process that is down explains the incident as well"),
+    Rule("beside-walk", FINDING + WARNING, WEAKER, WALK, _is_beside_walk,
+         "its age is unknown, and the walk has ended at another service"),
     Rule("other-problem", OVERLOAD, WEAKER, FINDING, _is_other_problem,
          "a check has found a more specific problem", counts_ruled_out=True),
     Rule("blamed-change", OVERLOAD, WEAKER, CHANGE, _is_cause,

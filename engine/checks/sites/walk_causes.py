@@ -13,7 +13,13 @@ from engine.core.types import FaultKind
 
 
 def _kind(
-    name: str, title: str, why: str, fault: FaultKind, *, restart_helps: bool = False
+    name: str,
+    title: str,
+    why: str,
+    fault: FaultKind,
+    *,
+    restart_helps: bool = False,
+    follows: tuple[str, ...] = (),
 ) -> Check:
     return Check(
         id=f"walk.{name}",
@@ -24,6 +30,7 @@ def _kind(
         fault=fault,
         opens_incident=False,
         restart_helps=restart_helps,
+        follows=follows,
     )
 
 
@@ -33,6 +40,7 @@ KILLED = _kind(
     "A signal or the lack of memory has ended it.",
     FaultKind.CRASH,
     restart_helps=True,
+    follows=("memory.host", "memory.limit", "memory.oom_kill"),
 )
 STOPPED = _kind(
     "stopped",
@@ -61,6 +69,7 @@ THROTTLED = _kind(
     "The kernel holds its processes back until they use less memory.",
     FaultKind.USED_UP,
     restart_helps=True,
+    follows=("memory.limit",),
 )
 NO_LISTENER = _kind(
     "no_listener",
@@ -74,18 +83,21 @@ UNREACHABLE = _kind(
     "A service cannot connect to another machine",
     "That server is down, or the network path to it is broken.",
     FaultKind.UNREACHABLE,
+    follows=("host.down", "network.path", "external.unresponsive"),
 )
 UNRESOLVED = _kind(
     "unresolved",
     "A service cannot resolve a host name",
     "It can open no connection to that host.",
     FaultKind.UNREACHABLE,
+    follows=("dns.lookup",),
 )
 FILE_SYSTEM = _kind(
     "file_system",
     "A service writes to a file system that is full or read-only",
     "Its writes fail until the file system is repaired.",
     FaultKind.USED_UP,
+    follows=("disk.full", "disk.read_only"),
 )
 RUNTIME_PATH = _kind(
     "runtime_path",

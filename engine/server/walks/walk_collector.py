@@ -1,10 +1,9 @@
 """Runs the walks of a monitored machine while something fails, and reports their causes as findings."""
 
 import os
-import shlex
 import threading
 import time
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -18,17 +17,15 @@ from engine.checks.collector import (
     RequestChain,
 )
 from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
-from engine.checks.sites.catalogue import WALK_CHECKS
 from engine.checks.sites.settings import SiteConfig
-from engine.core.installation import COMMAND
 from engine.server.walks.machine_walks import HANG_TIMEOUT_S, run_walks
 from engine.server.walks.walked_services import walk_inputs
 from engine.topology.health import Availability
 from engine.topology.model import SystemMap
 from engine.topology.proxy.model import Address
+from engine.walk.findings import REPRODUCED_CHECKS, reproduced_findings, request_chain, united
 from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
-from engine.walk.printing import for_report, request_walk, walk_lines
 from engine.walk.read.system import LocalSystem
 from engine.walk.schedule import WalkSchedule
 from engine.walk.walker import walk_service
@@ -51,7 +48,7 @@ class WalkCollector(Collector):
     """Walks when the symptoms change, and ever less often while they stay the same."""
 
     name = "walks"
-    checks = tuple(it.id for it in WALK_CHECKS)
+    checks = REPRODUCED_CHECKS
     interval_s, deep_interval_s, timeout_s = 2.0, 0.5, 60.0
     idle_interval_s = 10.0
     is_expensive = True
@@ -117,7 +114,7 @@ class WalkCollector(Collector):
         failing = {it.service for it in critical} & {it.service for it in state.report.traffic}
         names = failing & {it.name for it in state.services} - {it.target for it in walks}
         found = (self.walk_hop(it, True, False) for it in sorted(names)[:MAX_BACKENDS])
-        return [_chain(it, SystemMap()) for it in found if it.cause is not None]
+        return [request_chain(it, SystemMap()) for it in found if it.cause is not None]
 
     def walk_now(self, target: str) -> list[Walk]:
         """Return the walk of ``target``, or all that find a problem. Any thread may call this method.
@@ -163,10 +160,10 @@ class WalkCollector(Collector):
         self, walks: Sequence[Walk], system_map: SystemMap, now_ms: int
     ) -> CollectorResult:
         down = [it for it in walks if it.state is Availability.DOWN]
-        chains = [_chain(it, system_map) for it in down]
-        found: dict[object, CheckFinding] = {}
-        for it in _findings(down, chains):
-            found[it.identity] = _united(found.get(it.identity, it), it)
+        chains = [request_chain(it, system_map) for it in down]
+        found: dict[object, CheckFinding] = {
+            it.identity: it for it in reproduced_findings(down, chains)
+        }
         # One walk may miss a cause, because the line that leads to it was logged late.
         unexplained = {it.target for it in down if not (it.cause and it.cause.is_confirmed)}
         missed = {
@@ -176,7 +173,7 @@ class WalkCollector(Collector):
         }
         kept = {key: it for key, it in missed.items() if down and key not in self._missed}
         self._missed = set(kept)
-        found |= {key: _united(found.get(key, it), it) for key, it in kept.items()}
+        found |= {key: united(found.get(key, it), it) for key, it in kept.items()}
         findings = tuple(found.values())
         if any(it.is_site and it.state is Availability.UNKNOWN and not it.steps for it in walks):
             # A site that is down and was not walked may have any of these causes.
@@ -190,43 +187,3 @@ def _cpu_s() -> float:
     """Return the CPU time of this thread and of all programs that this process has waited for."""
     times = os.times()
     return time.thread_time() + times.children_user + times.children_system
-
-
-def _united(first: CheckFinding, other: CheckFinding) -> CheckFinding:
-    """Return ``first`` with the services and sites that ``other`` has found for the same cause."""
-    affected = tuple(dict.fromkeys((*first.affected, *other.affected)))
-    sites = tuple(dict.fromkeys((*first.cause_sites, *other.cause_sites)))
-    return replace(first, affected=affected, cause_sites=sites)
-
-
-def _chain(walk: Walk, system_map: SystemMap) -> RequestChain:
-    walk = for_report(walk)
-    lines, data = tuple(walk_lines(walk)), request_walk(walk)
-    if not walk.is_site:
-        behind = (name for it in system_map.sites if it.proxy == walk.target for name in it.callees)
-        return RequestChain("", (walk.target, *behind), lines, walk=data)
-    sites = [it for it in system_map.sites if it.name == walk.target]
-    callees = (name for it in sites for name in it.callees)
-    route = walk.cause.route if walk.cause is not None else ""
-    routes = tuple((it.proxy, route) for it in sites if route)
-    return RequestChain(walk.target, tuple(callees), lines, routes=routes, walk=data)
-
-
-def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator[CheckFinding]:
-    for walk, chain in zip(walks, chains, strict=True):
-        cause = walk.cause
-        if cause is not None and cause.is_confirmed and cause.check in WalkCollector.checks:
-            service, *callers = cause.services
-            affected = dict.fromkeys((*callers, *chain.services[:1] * (len(chain.services) == 1)))
-            yield CheckFinding(
-                check=cause.check,
-                severity=FindingSeverity.CRITICAL,
-                object=cause.object,
-                summary=cause.summary,
-                next_command=f"{COMMAND} inspect {shlex.quote(walk.target)}",
-                service=service,
-                affected=tuple(it for it in affected if it != service),
-                chain=chain.lines,
-                walk=chain.walk,
-                cause_sites=(walk.target,) if walk.is_site else (),
-            )

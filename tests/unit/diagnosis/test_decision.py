@@ -89,6 +89,7 @@ def evidence(*findings, opened_by=(), **fields):
 
 
 LOCK, CONNECTIONS = finding("database.blocked", DB), finding("datastore.connections", DB)
+UNTIMED = Outage(frozenset({PROXY}), NOW, has_onset=False)
 OVERLOAD = finding("host.overloaded")
 FULL_WARNING = finding("disk.full", severity=1)
 FILLING = finding("disk.filling", cleanups=("rotated logs",))
@@ -107,6 +108,14 @@ CASES = {
         "memory.limit",
     ),
     "follows-finding": (evidence(CONNECTIONS, LOCK), "datastore.connections"),
+    "beside-reproduced": (
+        evidence(LOCK, walked("walk.killed", WEB), outage=UNTIMED),
+        "database.blocked",
+    ),
+    "beside-walk": (
+        evidence(LOCK, walked("walk.logged_error", WEB, is_confirmed=False), outage=UNTIMED),
+        "database.blocked",
+    ),
     "weaker-finding": (evidence(OVERLOAD, LOCK), "host.overloaded"),
     "weaker-than-warning": (
         evidence(OVERLOAD, FULL_WARNING, services=LOGS_FULL_DISK),
