@@ -20,7 +20,7 @@ from engine.checks.model import (
 )
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
-from engine.checks.sites.walk_causes import SUSPENDED, WALK_CAUSES
+from engine.checks.sites.walk_causes import SUSPENDED, WALK_CAUSES, advice_for
 from engine.checks.tracking import with_chain
 from engine.consensus.cluster.finding_refs import check_finding_digest
 from engine.consensus.cluster.fleet_manifest import (
@@ -262,6 +262,11 @@ def _as_cause(
         object=walked.object,
         statement=walked.statement,
         evidence=(walked.evidence,) if walked.evidence else (),
-        fix=replace(cause.fix, command=walked.next_command, is_repair=walked.is_repair),
+        fix=replace(
+            cause.fix,
+            advice=advice_for(walked),
+            command=walked.next_command,
+            is_repair=walked.is_repair,
+        ),
         node=next((it.node for it in found), ""),
     )

@@ -108,6 +108,7 @@ class FieldLabel(StrEnum):
     DETECTED = "Detected"
     PROBE_RESULT = "Probe result"
     REQUEST_PATH = "Request path"
+    FAILED_CHECK = "Failed check"
     FAILOVER = "Failover"
     PROMOTE_COMMAND = "Promote command"
 
@@ -176,6 +177,17 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
     def key(self) -> str:
         """The field's key in the JSON payload of webhooks and custom commands."""
         return _WEBHOOK_KEYS.get(self.label, self.label)
+
+
+class PageOutline(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a phone shows of an incident's fields, below a headline that has the cause and the next step."""
+
+    omitted: tuple[str, ...] = ()
+    """The labels of the fields that stay behind the link."""
+    shortened: tuple[NotificationField, ...] = ()
+    """The fields that take the place of those with the same label."""
+    in_headline: tuple[str, ...] = ()
+    """The labels of the fields that are needed only if the headline has to be cut."""
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -277,6 +289,7 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """Who muted everything that fails in the incident. A mute acts as an acknowledgement."""
     sites: tuple[str, ...] = ()
     """The host names with which the incident's headline begins."""
+    page: PageOutline | None = None
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

@@ -398,6 +398,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             numbers=tuple(sorted(number for case in about for number in case.numbers)),
             cause_status=worst.last.cause_status,
             cause=worst.last.cause,
+            page=worst.last.page if len(keys) == 1 and not worst.shared else None,
             finding=worst.last.finding,
             what_changed=worst.last.what_changed,
             severity=severity,

@@ -14,6 +14,7 @@ from engine.notify.engine_status import (
     FieldLabel,
     NotificationField,
     NotificationStage,
+    PageOutline,
     StatedCause,
 )
 from engine.stream.briefs import SEVERITY_NAMES
@@ -97,6 +98,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the message is sent once, with nothing to resolve."""
     served_ms: int = 0
     """When users were served again, if that is known to precede ``ended_ms``."""
+    page: PageOutline | None = None
+    """What a phone shows of ``facts``. None if it shows all of them."""
 
     @property
     def is_over(self) -> bool:
@@ -132,13 +135,27 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
         Example: ``[shop #12] Escalated. payments crashed. Restart it.``
         """
+        return to_plain_line(self._whole_headline)
+
+    @property
+    def heading(self) -> str:
+        """The start of the headline, up to the state, such as ``[shop #12] SEV1 Escalated``."""
+        parts = (self._prefix, SEVERITY_NAMES.get(self.severity), self.state)
+        return to_plain_line(" ".join(filter(None, parts)))
+
+    @property
+    def is_headline_cut(self) -> bool:
+        """Whether the headline has lost its middle, which usually is the cause."""
+        return len(self._whole_headline) > MAX_TEXT_CHARACTERS
+
+    @property
+    def _whole_headline(self) -> str:
         if self.announces_note:
-            return to_plain_line(f"{self._prefix} Note from {self.note}")
+            return f"{self._prefix} Note from {self.note}"
         advice = self._advice
-        prefix = " ".join(filter(None, (self._prefix, SEVERITY_NAMES.get(self.severity))))
         if RUN_PREFIX.lower() in advice.lower():  # A full stop would become part of the command.
-            return to_plain_line(f"{prefix} {_sentences(self.state, self.title)}. {advice}")
-        return to_plain_line(f"{prefix} {_sentences(self.state, self.title, advice)}.")
+            return f"{_sentences(self.heading, self.title)}. {advice}"
+        return f"{_sentences(self.heading, self.title, advice)}."
 
     @property
     def state(self) -> str:

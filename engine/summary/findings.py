@@ -37,6 +37,8 @@ from engine.telemetry.check_results import TRAFFIC_PREFIX
 
 MAX_DETAILS = 12
 MAX_FINDINGS_PER_INCIDENT = 8
+INSPECT_COMMAND = f"{COMMAND} inspect"
+"""The next command of a finding whose own is not known."""
 _DIGEST_NAME = "sha256:"
 _RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
 
@@ -57,7 +59,7 @@ def registry_finding(finding: Finding) -> ShownFinding:
         check=finding.check,
         object=FindingObject(found.kind, found.name),
         summary=f"{title} ({about})" if about else title,
-        next_command=f"{COMMAND} inspect",
+        next_command=INSPECT_COMMAND,
         service=finding.service,
         node=found.node,
         is_critical=finding.severity == FindingSeverity.CRITICAL,

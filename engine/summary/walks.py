@@ -10,10 +10,11 @@ from msgspec.structs import replace
 
 from engine.checks.model import RequestWalk, WalkedCause
 from engine.checks.sites import walk_causes
+from engine.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.core.types import FaultKind
 from engine.diagnosis.hypotheses import WALKED_PERMILLE
 from engine.stream.findings import ShownFinding
-from engine.summary.findings import has_confirmed_cause, request_path
+from engine.summary.findings import has_confirmed_cause, is_symptom, request_path
 from engine.summary.model import IncidentSummary, SuspectedCause
 
 _VAGUE_KINDS = frozenset(
@@ -23,6 +24,8 @@ _VAGUE_KINDS = frozenset(
 _WORDED_BY_MANAGER = frozenset(
     it.id for it in (walk_causes.KILLED, walk_causes.STOPPED, walk_causes.SUSPENDED)
 )
+_QUOTING_ERROR = (walk_causes.LOGGED_ERROR.id, INVALID_CONFIGURATION.id)
+"""The kinds whose statement quotes the error of their failed test."""
 
 
 def is_better_walk(finding: ShownFinding, stored: ShownFinding) -> bool:
@@ -62,22 +65,64 @@ def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding])
     return replace(suspect, walked=found, is_sure=suspect.is_sure or is_likely)
 
 
-def walk_command(summary: IncidentSummary) -> str:
-    """Return the walk's next command, if the walk's cause is the one that the message states."""
+def stated_walk_cause(summary: IncidentSummary) -> WalkedCause | None:
+    """Return the walk's cause, if it is the one that the message states."""
     found = summary.suspects[0].walked if summary.suspects else None
     walk = leading_walk(summary.findings[:1])
     if found is None and walk and walk.cause and summary.suspects:
         finding = summary.suspects[0].finding
         found = walk.cause if finding and finding.check == walk.cause.check else None
+    return found if found is not None and found.check in walk_causes.WALK_CAUSES else None
+
+
+def walk_command(summary: IncidentSummary) -> str:
+    """Return the walk's next command, if the walk's cause is the one that the message states."""
+    found = stated_walk_cause(summary)
     return found.next_command if found is not None else ""
 
 
-def failing_hop(summary: IncidentSummary) -> list[str]:
-    """Return the test at which the request has failed, and what the walk adds to the stated cause."""
+def walk_advice(summary: IncidentSummary) -> str:
+    """Return how a person removes the walk's cause, if that is the one that the message states."""
+    found = stated_walk_cause(summary)
+    return walk_causes.advice_for(found) if found is not None else ""
+
+
+def failing_hop(summary: IncidentSummary, *, is_brief: bool = False) -> list[str]:
+    """Return the test at which the request has failed, and what the walk adds to the stated cause.
+
+    If ``is_brief``, the walk adds nothing to a check's finding, and no command.
+    """
     walk = leading_walk(summary.findings)
     if walk is None:
         return _stored_text(summary)
-    return [*([f"✗ {walk.failing_hop}"] if walk.failing_hop else ()), *_additions(walk, summary)]
+    is_shown_by_check = summary.cause is not None and summary.cause.finding is not None
+    added = [] if is_brief and is_shown_by_check else _additions(walk, summary, is_brief=is_brief)
+    hop = _route(walk, summary) if _repeats_cause(walk, summary) else walk.failing_hop
+    return [*([f"✗ {hop}"] if hop else ()), *added]
+
+
+def _repeats_cause(walk: RequestWalk, summary: IncidentSummary) -> bool:
+    """Check whether the last failed test has only the error or the state that the message states anyway."""
+    found, stated = walk.cause, summary.cause
+    if found is None or not walk.failing_hop:
+        return False
+    is_of_check = stated is not None and stated.finding and stated_walk_cause(summary) is None
+    if is_of_check or found.check not in walk_causes.WALK_CAUSES:
+        return True  # The last test is that check, or has met its effect.
+    if found.check in _WORDED_BY_MANAGER:
+        return stated is not None and _is_about(found, stated)
+    is_stated = stated_walk_cause(summary) is not None or bool(_additions(walk, summary))
+    return found.check in _QUOTING_ERROR and is_stated
+
+
+def _route(walk: RequestWalk, summary: IncidentSummary) -> str:
+    """Return the way from the site to the service that has the walk's cause, or "" if it has no hop."""
+    finding = next(it for it in summary.findings if it.walk is walk)
+    site = next(filter(None, (it.site for it in summary.findings)), "")
+    services = reversed(walk.cause.services) if walk.cause is not None else ()
+    entry = finding.service if is_symptom(finding) else ""
+    names = [it for it in dict.fromkeys((site, entry, *services)) if it]
+    return " → ".join(names) if names[1:] else ""
 
 
 def all_hops(summary: IncidentSummary) -> list[str]:
@@ -91,11 +136,14 @@ def _stored_text(summary: IncidentSummary) -> list[str]:
     return request_path(summary.findings, is_confirmed=is_confirmed)
 
 
-def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:
+def _additions(walk: RequestWalk, summary: IncidentSummary, *, is_brief: bool = False) -> list[str]:
     found, stated = walk.cause, summary.cause
     if found is None or (stated and stated.finding and stated.finding.check == found.check):
         return []
-    if summary.suspects and summary.suspects[0].walked is not None:
+    is_in_headline = stated is None and summary.finding and summary.finding.check == found.check
+    if (summary.suspects and summary.suspects[0].walked is not None) or (
+        is_in_headline and is_brief
+    ):
         return [found.evidence] if found.evidence else []
     is_stronger = found.is_confirmed and not (stated and stated.is_confirmed)
     if stated is not None and not (is_stronger or _is_about(found, stated)):
@@ -104,7 +152,7 @@ def _additions(walk: RequestWalk, summary: IncidentSummary) -> list[str]:
     text = found.evidence if is_repeat else f"{found.statement} {found.evidence}".rstrip()
     lines = [text] if text else []
     is_useful = found.next_command and (found.is_repair or is_stronger or stated is None)
-    return [*lines, f"Next: {found.next_command}"] if is_useful else lines
+    return [*lines, f"Next: {found.next_command}"] if is_useful and not is_brief else lines
 
 
 def _is_about(found: WalkedCause, suspect: SuspectedCause) -> bool:

@@ -7,7 +7,8 @@ reports the same problem.
 
 from collections.abc import Mapping
 
-from engine.checks.model import Check
+from engine.checks.model import Check, WalkedCause
+from engine.checks.sites import catalogue
 from engine.checks.sites.catalogue import WALK_CHECKS
 from engine.core.types import FaultKind
 
@@ -148,3 +149,32 @@ WALK_CAUSES: Mapping[str, Check] = {
     )
 }
 """All kinds by id. A walk can also end at the finding of another check, and then has that id."""
+
+_ADVICE = {
+    (catalogue.DENIED_PATH.id, "path"): "give {service} access to {object}",
+    (catalogue.MISSING_PATH.id, "path"): "restore {object}, or correct the setting that names it",
+    (catalogue.BLOCKED_CONNECTION.id, ""): "remove that firewall rule, or add an exception to it",
+    (
+        catalogue.LOST_LISTENER.id,
+        "",
+    ): "free the address of {service} if it is taken, and restart it",
+    (catalogue.INVALID_CONFIGURATION.id, "path"): "correct {object}, and start {service}",
+    (catalogue.FILE_LOCK.id, ""): "end the process that holds the lock, or let it finish",
+    (catalogue.SECURITY_DENIAL.id, ""): "allow that access in the security policy of {service}",
+    (NO_LISTENER.id, ""): "start the server for that address, or correct the address",
+    (UNRESOLVED.id, ""): "correct the host name in the configuration of {service} or in DNS",
+    (FILE_SYSTEM.id, "path"): "make the file system of {object} writable, or free space on it",
+    (RUNTIME_PATH.id, "path"): "restart {service}, so that it creates {object} again",
+    (LOGGED_ERROR.id, "path"): "correct the error in {object}",
+    (PROXY_RESPONSE.id, ""): "correct this site in the configuration of {service}",
+    (PAGE_FILE.id, "path"): "restore {object}",
+}
+"""How a person removes a cause, by its kind and by the kind of its object. "" stands for any object."""
+
+
+def advice_for(cause: WalkedCause) -> str:
+    """Return how a person removes ``cause``, or "" if that is not known."""
+    advice = _ADVICE.get((cause.check, cause.object.kind)) or _ADVICE.get((cause.check, ""), "")
+    return advice.format(
+        service=next(iter(cause.services), "the service"), object=cause.object.name
+    )

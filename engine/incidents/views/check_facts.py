@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.notify.engine_status import NotificationField
+from engine.notify.engine_status import FieldLabel, NotificationField
 from engine.summary.model import IncidentSummary
 from engine.telemetry.probe_failures import HEALTH_CHECK, PROBE, REFUSED, TIMEOUT, CheckFailure
 from engine.telemetry.sliding_window import SlidingWindow
@@ -32,7 +32,9 @@ def failed_checks(
             and not _is_outdated(it, window)
         ]
     if found:
-        yield NotificationField("Failed check", "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS]))
+        yield NotificationField(
+            FieldLabel.FAILED_CHECK, "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS])
+        )
 
 
 def _is_outdated(failure: CheckFailure, window: SlidingWindow) -> bool:

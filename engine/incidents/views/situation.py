@@ -38,6 +38,7 @@ from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
 from engine.incidents.views.current_failures import current_failures, current_symptoms
 from engine.incidents.views.incident import why_no_plan
 from engine.incidents.views.manual_status import MAX_PAGING_SEVERITY, manual_advice, never_pages
+from engine.incidents.views.page_outline import NextStep, manual_step, next_command, page_outline
 from engine.incidents.views.plan_details import plan_details
 from engine.incidents.views.summaries import agreed_anomalies as agreed_anomalies
 from engine.incidents.views.summaries import closed_incident_summaries as closed_incident_summaries
@@ -55,7 +56,7 @@ from engine.notify.engine_status import (
     OpenProblem,
     StatedCause,
 )
-from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX, uncut_command
+from engine.notify.message import RUN_PREFIX, uncut_command
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.summary.builder import notes_in
@@ -79,13 +80,11 @@ from engine.summary.model import IncidentSummary
 from engine.summary.names import command_name, label, labelled
 from engine.summary.phrases import UNNAMED_ALERT, describe_action
 from engine.summary.requested_plans import proposal_origin
-from engine.summary.walks import failing_hop, walk_command
+from engine.summary.walks import failing_hop, walk_advice
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_NAMED = 6
 MAX_NOTES = 3
-MAX_HEADLINE_COMMAND = 130
-"""A longer command would not leave room for the cause in a notification's first line."""
 CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
 CONSOLE = f"{COMMAND} console"
@@ -248,12 +247,18 @@ def _build_failure(
     if is_revised and stage is NotificationStage.MENDING and incident.status not in _PLAN_CHOSEN:
         stage = NotificationStage.PEOPLE  # A plan that fails the vote must not page a second time.
     step = _first_step(incident, stage, alarm, council, account, undone)
-    actions = _suggested_actions(incident, stage, alarm, council, resources, window, now_ms, undone)
+    remedy = alarm.remedy if alarm is not None else ""
+    if not (council.frozen or undo_step(account)):
+        remedy = walk_advice(account) or remedy
+    actions = _suggested_actions(
+        incident, stage, remedy, council, resources, window, now_ms, undone
+    )
     if account.declared_by and 0 < account.severity <= MAX_PAGING_SEVERITY:
         # A person has asked for help, so the page does not wait for the agents.
         stage = NotificationStage.PEOPLE if stage is NotificationStage.MENDING else stage
     if (advice := manual_advice(incident, council)) is not None:
-        activity, step = f"is waiting for an operator: {advice[0]}", capitalize_first(advice[1])
+        activity = f"is waiting for an operator: {advice[0]}"
+        step = NextStep(capitalize_first(advice[1]))
     has_returned = bool(relapsed_incidents(council, incident))
     # Drills inject the same fault into the demo shop again and again.
     if has_returned and not (window is not None and window.is_rehearsal):
@@ -263,7 +268,10 @@ def _build_failure(
             # No request for approval has paged anybody.
             stage = NotificationStage.PEOPLE
             service = account.suspects[0].name if account.suspects else account.subject_name
-            step = f"Check the log of {service} for why the fault has returned after its fix"
+            step = NextStep(
+                capitalize_first(walk_advice(account))
+                or f"Check the log of {service} for why the fault has returned after its fix"
+            )
     joined = [label(council, it) for it in joined_subjects(incident, council)]
     more = f" (and {len(joined)} more service{'s' if len(joined) > 1 else ''})" if joined else ""
     facts = [
@@ -289,6 +297,8 @@ def _build_failure(
     elif incident.status is IncidentStatus.TAKEN_OVER:
         person = "an operator"
     asked = proposal if stage is NotificationStage.ASKS else None
+    has_plan = proposal is not None and _is_awaiting_person(incident, stage)
+    has_news = has_returned or advice is not None or _has_status_news(incident, council, asked)
     return OpenProblem(
         key=incident.key,
         subject=incident.subject,
@@ -298,7 +308,7 @@ def _build_failure(
         since_ms=account.since_ms,
         acknowledged=person,
         is_planned=council.worked_on(incident) is not None,
-        do=step,
+        do=step.text,
         fault=_fault_key(account),
         acknowledged_until_ms=until_ms,
         well_since_ms=account.felt.well_since_ms,
@@ -322,6 +332,21 @@ def _build_failure(
         cause=_stated_cause(account),
         sites=() if account.declared_title else tuple(affected_sites(account)),
         is_revised=bool(council.follow_up_of(incident.key).revised),
+        page=page_outline(account, stage, step, has_plan=has_plan, has_news=has_news),
+    )
+
+
+def _has_status_news(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine, asked: ProposalState | None
+) -> bool:
+    """Check whether the status tells of a fix that was tried, or of what holds one back."""
+    if asked is not None:
+        return bool(asked.plan.approval_reasons)
+    return (
+        incident.status is not IncidentStatus.HANDED_OVER
+        or any(it.proposals for it in incident.attempts)
+        or bool(machine.frozen or blocking_reason(incident, machine))
+        or has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
     )
 
 
@@ -434,7 +459,7 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
         yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     details = cause.details if cause is not None and cause.check == SATURATION.id else ()
     yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
-    if command := _next_command(account):
+    if command := next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 
 
@@ -452,16 +477,6 @@ def _evidence(account: IncidentSummary, sentence: str) -> Iterator[NotificationF
     """Yield a sentence from the incident's snapshot of evidence, unless the cause is confirmed."""
     if sentence and not (account.suspects and account.suspects[0].is_confirmed):
         yield NotificationField(FieldLabel.EVIDENCE, sentence)
-
-
-def _next_command(account: IncidentSummary) -> str:
-    """Return the next command of the stated cause or the main finding, or "" if there is none.
-
-    A command that a channel would cut off is replaced with the command that shows it in full.
-    """
-    command = walk_command(account) or (account.finding.next_command if account.finding else "")
-    number = account.incident.rpartition("#")[2]
-    return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} incident show {number}"
 
 
 def _log_line(
@@ -551,38 +566,28 @@ def _first_step(
     council: IncidentStateMachine,
     account: IncidentSummary,
     undone: str = "",
-) -> str:
-    """Return the action that the paged person should take first, or "" if there is none.
+) -> NextStep:
+    """Return the action that the paged person should take first. It is empty if there is none.
 
     ``undone`` describes the incident's plan if that undoes changes.
     """
     if stage is NotificationStage.MENDING:
-        return ""
+        return NextStep()
     proposal = proposal_to_show(incident, council)
     if proposal is not None and _is_awaiting_person(incident, stage):
         plan = undone or _plan_steps(proposal, council)
-        return (
+        return NextStep(
             f"Approval required: {plan}"
             if stage is NotificationStage.ASKS
             else capitalize_first(plan)
         )
-    is_confirmed = bool(account.suspects) and account.suspects[0].finding is not None
-    command = _next_command(account)
-    is_specific = is_confirmed or bool(walk_command(account))
-    is_next = (is_specific or not account.suspects) and not undo_step(account)
-    if command and is_next and not council.frozen:
-        if len(command) > MAX_HEADLINE_COMMAND:
-            return f"Run the command under “{FieldLabel.NEXT_COMMAND}”"
-        return f"{RUN_PREFIX}{command}"
-    if alarm is not None and alarm.remedy:
-        return capitalize_first(alarm.remedy)
-    return f"Check {account.suspects[0].name} first" if account.suspects else ""
+    return manual_step(account, alarm.remedy if alarm else "", is_frozen=bool(council.frozen))
 
 
 def _suggested_actions(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
-    alarm: EscalationAlarm | None,
+    remedy: str,
     council: IncidentStateMachine,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None,
@@ -604,7 +609,6 @@ def _suggested_actions(
             again = f"To be asked for approval next time, run {COMMAND} policy trust {service} ask"
             yield NotificationField(FieldLabel.NEXT_STEP, f"apply the plan manually. {again}")
         return
-    remedy = alarm.remedy if alarm is not None else ""
     if RUN_PREFIX.lower() in remedy.lower():  # Further words would become part of the command.
         yield NotificationField(FieldLabel.NEXT_STEP, remedy)
         return

@@ -15,7 +15,8 @@ from engine.notify.channels.chat import NOTE, STAGE_EMOJIS, buttons_of
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import NotificationField
 from engine.notify.http import send_http_request
-from engine.notify.message import NotificationMessage, lines_of, text_lines
+from engine.notify.message import NotificationMessage, text_lines
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import NotifyConfig
 
@@ -53,7 +54,7 @@ def render_discord_message(message: NotificationMessage, zone: tzinfo | None) ->
     lines += [
         # Only the link to the incident's web page stays clickable.
         f"**{escape(it.label)}** " + (it.words if it.words == message.url else _escaped_lines(it))
-        for it in lines_of(message, zone)
+        for it in phone_lines(message, zone)
     ]
     while len("\n".join(lines)) > MAX_TEXT:
         lines = [*lines[:-2], "…"]

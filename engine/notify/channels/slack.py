@@ -13,7 +13,8 @@ from engine.notify.channels.chat import STAGE_EMOJIS, buttons_of
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import NotificationField
 from engine.notify.http import ChannelHttpResponse, send_http_request
-from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
+from engine.notify.message import NotificationMessage, text_lines
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import NotifyConfig
 
@@ -56,13 +57,15 @@ def render_slack_message(
     message: NotificationMessage, zone: tzinfo | None, *, buttons: bool
 ) -> dict[str, object]:
     """Render ``message`` as Slack blocks, with a plain-text fallback."""
-    headline = f"{STAGE_EMOJIS[message.stage]} {message.headline()}"
+    headline = fallback = f"{STAGE_EMOJIS[message.stage]} {message.headline()}"
     lines = [
-        f"*{escape(it.label)}* {_format_field_value(it, message)}" for it in lines_of(message, zone)
+        f"*{escape(it.label)}* {_format_field_value(it, message)}"
+        for it in phone_lines(message, zone)
     ]
     if len(headline) > MAX_HEADER:
-        # The next step is at the end of the headline, where it would be truncated.
-        lines.insert(0, f"*{escape(to_plain_line(message.status))}*")
+        # A header would lose the cause and the next step.
+        lines.insert(0, escape(message.headline()))
+        headline = f"{STAGE_EMOJIS[message.stage]} {message.heading}"
     text = "\n".join(lines)
     while len(text) > MAX_TEXT:
         lines = [*lines[:-2], "…"]
@@ -76,7 +79,7 @@ def render_slack_message(
     if buttons and (offered := buttons_of(message)):
         elements = [_button(it, words, message.name) for it, words in offered]
         blocks.append({"type": "actions", "elements": elements})
-    return {"text": _cut(escape(headline), MAX_TEXT), "blocks": blocks}
+    return {"text": _cut(escape(fallback), MAX_TEXT), "blocks": blocks}
 
 
 def _format_field_value(it: NotificationField, message: NotificationMessage) -> str:

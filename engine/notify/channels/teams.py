@@ -9,7 +9,8 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.http import send_http_request
-from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
+from engine.notify.message import NotificationMessage, text_lines, to_plain_line
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import check_url
 
@@ -31,7 +32,7 @@ def render_teams_card(
     lines = [_line((message.headline(), True), size="Medium")]
     if again:
         lines.append(_line(("This may be a duplicate.", False)))
-    for it in lines_of(message, zone):
+    for it in phone_lines(message, zone):
         if it.words != message.url:
             first, *more = text_lines(it, MAX_LINE_CHARACTERS) or [""]
             lines.append(_line((f"{to_plain_line(it.label)}: ", True), (first, False)))

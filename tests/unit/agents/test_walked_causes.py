@@ -9,27 +9,43 @@ from engine.checks.model import (
     WalkedCause,
 )
 from engine.checks.plugins.findings import RESULT
-from engine.checks.sites.catalogue import SITE_DOWN
-from engine.core.types import PlanProposed
-from engine.notify.engine_status import (
-    FieldLabel,
-    NotificationField,
-    NotificationStage,
-    StatedCause,
+from engine.checks.sites.catalogue import (
+    FILE_LOCK,
+    INVALID_CONFIGURATION,
+    SECURITY_DENIAL,
+    SITE_DOWN,
+    WALK_CHECKS,
 )
-from engine.notify.message import NotificationMessage, lines_of
+from engine.checks.tracking import with_chain
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.core.types import PlanProposed
+from engine.incidents.views.situation import troubles
+from engine.notify.channels.discord import render_discord_message
+from engine.notify.channels.slack import render_slack_message
+from engine.notify.channels.teams import render_teams_card
+from engine.notify.engine_status import (
+    EngineStatusReport,
+    FieldLabel,
+    NotificationStage,
+)
+from engine.notify.grouping import NotificationGrouper
 from engine.notify.pages import phone_lines
 from engine.summary.builder import SummaryContext, build_summary
 from engine.summary.findings import reported_finding
 from engine.summary.formatting import headline
+from engine.summary.impact import ImpactTracker
 from engine.summary.walks import all_hops, failing_hop, walk_command
+from engine.topology.health import Availability
+from engine.topology.model import SystemMap
+from engine.walk.findings import reproduced_findings, request_chain
+from engine.walk.model import Cause, Step, StepResult, Walk
 from tests.unit.agents.checked_site import CHECKS, DB, REDIS, WEB, WIKI
 from tests.unit.agents.test_site_outages import fail, server_with
 
 
 @pytest.fixture
 def server():
-    return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, RESULT)})
+    return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, RESULT, *WALK_CHECKS)})
 
 
 def outage(server, check, service, *, is_confirmed):
@@ -89,24 +105,64 @@ def test_a_critical_plugin_opens_an_incident_and_restarts_nothing(server, servic
     assert (len(server.incidents), server.actions) == (1, [])
 
 
-def test_a_page_on_a_phone_repeats_nothing_and_leads_to_the_rest():
-    fields = {
-        FieldLabel.CHANGES: "many packages",
-        FieldLabel.SYMPTOM: "requests fail",
-        FieldLabel.SUSPECTED: "web cannot resolve mail",
-        FieldLabel.REQUEST_PATH: "✗ web resolves mail",
-        FieldLabel.NEXT_COMMAND: "getent ahosts mail",
-        FieldLabel.NEXT_STEP: "correct the name",
-    }
-    facts = tuple(NotificationField(*it) for it in fields.items())
-    title, cause = "shop.test: web cannot resolve mail", StatedCause(WEB, "errors")
+def escalated(server):
+    """Return the message about the only open incident."""
+    impact = ImpactTracker()
+    key = server.incidents[0].key
+    impact.findings = {key: [reported_finding(it, "") for it in server.findings.values()]}
+    problems, _ = troubles(server.council, server.windows[0], {}, {}, server.now_ms, impact)
+    status = EngineStatusReport(server.now_ms, "shop", "c0ffee", 0, troubles=problems)
+    (message,) = NotificationGrouper().step(status, (), server.now_ms)
+    return message
 
-    def message(stage):
-        known = {"numbers": (7,), "cause": cause, "do": "Run: getent ahosts mail"}
-        return NotificationMessage("n", "shop", stage, title, facts, **known)
 
-    *kept, details = phone_lines(message(NotificationStage.PEOPLE), None)
-    assert [it.label for it in kept] == [FieldLabel.REQUEST_PATH, FieldLabel.NEXT_STEP]
-    assert details.words.endswith(" incident show 7")
-    resolved = message(NotificationStage.OVER)
-    assert phone_lines(resolved, None) == lines_of(resolved, None)
+def reproduce(server, check, statement):
+    """Report what the walks' collector reports for a site whose failure it has reproduced."""
+    cause = Cause(True, CheckedObject("path", "/srv/a"), statement, "ls", (WEB,), check=check.id)
+    steps = (Step("web logged", StepResult.FAILED, "“bad line”"),)
+    walk = Walk("shop.test", Availability.DOWN, "shop.test is down", steps, cause)
+    chain = replace(request_chain(walk, SystemMap()), cause_sites=("shop.test",))
+    fail(server, "shop.test", 502)
+    server.findings = {key: with_chain(it, [chain]) for key, it in server.findings.items()}
+    (found,) = reproduced_findings([walk], [chain])
+    server.findings[check.id] = replace(found, since_ms=server.now_ms)
+    server.run(40, step_s=2)
+    return escalated(server)
+
+
+@pytest.mark.parametrize(
+    ("check", "is_dead", "step"),
+    [
+        (INVALID_CONFIGURATION, True, "Correct /srv/a, and start web"),
+        (FILE_LOCK, False, "End the process that holds the lock, or let it finish"),
+        (SECURITY_DENIAL, False, "Allow that access in the security policy of web"),
+    ],
+)
+def test_a_reproduced_cause_leads_the_headline_and_gets_no_restart(server, check, is_dead, step):
+    if is_dead:
+        server.kill(WEB)
+    message = reproduce(server, check, "web has this problem.")
+    cause = incident_cause(server.council, server.incidents[0])
+    assert (cause.status, cause.finding.check) == (CauseStatus.CONFIRMED, check.id)
+    assert message.title.lower().endswith("cause (confirmed): web has this problem")
+    assert (message.stage, message.do) == (NotificationStage.PEOPLE, step)
+    assert (plans(server), server.actions) == ([], [])
+
+
+def test_every_channel_to_a_phone_has_the_cause_once_and_leads_to_the_rest(server):
+    statement = "web cannot start, because the file /srv/a of its settings is invalid: “bad line”."
+    message = reproduce(server, INVALID_CONFIGURATION, statement)
+    lines = {it.label: it.words for it in phone_lines(message, None)}
+    assert lines[FieldLabel.REQUEST_PATH] == "✗ shop.test → web"
+    assert lines.keys() <= {FieldLabel.REQUEST_PATH, "Started", FieldLabel.DETAILS}
+    assert FieldLabel.SYMPTOM in {it.label for it in message.facts}
+    for rendered in (
+        str(render_slack_message(message, None, buttons=False)["blocks"]),
+        render_discord_message(message, None)["content"],
+        render_teams_card(message, None).decode(),
+    ):
+        assert (rendered.count("bad line"), FieldLabel.SYMPTOM in rendered) == (1, False)
+        assert "incident show 1" in rendered
+    # A headline that is too long loses its middle.
+    cut = replace(message, title=message.title * 4)
+    assert FieldLabel.CONFIRMED in {it.label for it in phone_lines(cut, None)}

@@ -242,7 +242,7 @@ def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
     first, section, *_ = render_slack_message(message, None, buttons=False)["blocks"]  # type: ignore[misc]
 
     assert "Restart it" not in str(first)
-    assert section["text"]["text"].startswith("*Escalated. Restart it*")  # type: ignore[index]
+    assert section["text"]["text"].splitlines()[0].endswith("Restart it.")  # type: ignore[index]
 
 
 async def test_a_hostile_name_mentions_nobody_and_adds_no_header(
