@@ -77,7 +77,22 @@ def target_of(row: IncidentRow, state: ScreenState) -> str:
     return next((it for it in row.plan.replace(",", " ").split() if it in state.services), "")
 
 
+def plan_title(row: IncidentRow) -> str:
+    """Return the steps of an incident's plan without their details."""
+    if row.brief is not None and row.brief.fix:
+        return "; ".join(it.text for it in row.brief.fix)
+    # Older engines and stored states lack the brief, but the details are in parentheses.
+    return row.plan.partition(" (")[0]
+
+
 # --- the timeline and the ledger ------------------------------------------------------------------
+
+
+def title_of(entry: TimelineEntry) -> str:
+    """Return the top suspect of a diagnosis or the actions of a proposal."""
+    # Older engines lack the column, but the text starts with the title.
+    end = "," if entry.kind == "diagnosed" else ";"
+    return entry.title or entry.text.partition(" (")[0].partition(end)[0]
 
 
 def verdict_of(entry: TimelineEntry) -> str:

@@ -7,7 +7,7 @@ delays the next one.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import accepts, closed_as_resolved, culprit_of
+from controlroom.shared.row_accessors import accepts, closed_as_resolved, culprit_of, title_of
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.cards import cut, headline_of, incident_label
 from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
@@ -190,10 +190,10 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
         case "open":
             return Caption("TRIGGERED", "Other agents confirm the incident", words, BAD)
         case "diagnosed":
-            cause = entry.text.partition(" (")[0].partition(",")[0]
+            cause = title_of(entry)
             return Caption("DIAGNOSED", f"The likely cause: {cut(cause, 48)}", words, BAD, SERVICE)
         case "proposed":
-            plan = entry.text.partition(" (")[0].partition(";")[0]
+            plan = title_of(entry)
             return Caption("PROPOSED", f"Proposed fix: {cut(plan, 48)}", words, INK, AGENTS)
         case "assessed":
             title = "Each agent votes independently"

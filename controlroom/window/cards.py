@@ -6,7 +6,7 @@ The painter decides the pixel layout. Every status has a symbol and a word as we
 from typing import NamedTuple
 
 from controlroom.shared.incidents import brief_of
-from controlroom.shared.row_accessors import cause_text
+from controlroom.shared.row_accessors import cause_text, plan_title
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
@@ -218,9 +218,8 @@ def _users(state: ScreenState) -> list[Row]:
 def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
     if not row.plan:
         return []
-    steps = [step.text for step in row.brief.fix] if row.brief is not None else []
     rows: list[Row] = [
-        *_labelled("plan", "; ".join(steps) or row.plan.partition(" (")[0], 3),
+        *_labelled("plan", plan_title(row), 3),
         CardText(
             (CardSpan("risk      ", DIM, mono=True), CardSpan(f"{cut(row.risk, 8)}, "),
              CardSpan("affects " + (cut(", ".join(row.blast_radius), 26) or "no other service"), DIM)),

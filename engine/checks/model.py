@@ -284,6 +284,16 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     empty_reason: str = ""
     """Why the last run had nothing to check."""
 
+    @property
+    def problem(self) -> str:
+        """The first sentence of ``error``."""
+        return self.error.rstrip(".").partition(". ")[0]
+
+    @property
+    def remedy(self) -> str:
+        """The rest of ``error``. Collectors, also those of older nodes, send both as one text."""
+        return self.error.rstrip(".").partition(". ")[2]
+
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The current results of all checks on one machine."""

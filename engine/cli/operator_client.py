@@ -116,6 +116,7 @@ async def _ask_remote_engine(afar: RemoteEngine, signed: bytes) -> str:
             f"the engine is unreachable ({error}). To see what this node knows, run: {COMMAND} "
             f"status. To stop all fixes without the engine, run: {COMMAND} freeze"
         ) from None
+    # Only an engine of an earlier release rejects a node, and its reply has nothing but this text.
     if afar.is_node and "not signed by an operator" in reply.reason and not reply.accepted:
         raise CommandError(
             "the engine's release does not accept this from a node; upgrade the engine"

@@ -91,3 +91,5 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """The tested hops of a failing request, as ``inspect`` prints them."""
     diff: tuple[str, ...] = ()
     """The first changed lines of the blamed change, with secrets masked."""
+    problem: str = ""
+    """``cause`` without its status, if one cause is stated."""

@@ -147,6 +147,8 @@ class TimelineEntry(StreamRow, frozen=True):
     """
     about: tuple[str, ...] = ()
     """The services and agents that the event concerns, most important first."""
+    title: str = ""
+    """The top suspect of a diagnosis or the actions of a proposal, without the details in ``text``."""
 
 
 class IncidentRow(StreamRow, frozen=True):
@@ -285,6 +287,8 @@ class SwarmRow(StreamRow, frozen=True):
     ready: bool
     llm: LlmCosts | None = None
     """The costs of the LLM. Null if no LLM is configured."""
+    ledger_fault: tuple[str, ...] | None = None
+    """Why the engine's ledger is incomplete, and the remedy. Null if it is complete, or if not reported."""
 
 
 class SloRow(StreamRow, frozen=True):
@@ -392,6 +396,11 @@ class SourceRow(StreamRow, frozen=True):
     """Description of the source's least understood log lines, with one masked example."""
     setting: str = ""
     """The setting with which the lines in ``unread`` could be parsed."""
+    uncounted: tuple[str, ...] | None = None
+    """For a check that cannot run, the service whose requests it no longer counts and the reason.
+
+    Empty for any other check, and null if not reported.
+    """
 
 
 class QuestionRow(StreamRow, frozen=True):

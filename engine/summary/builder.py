@@ -49,6 +49,7 @@ from engine.summary.findings import (
 )
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import (
+    AnomalyTexts,
     CommitRange,
     ExternalAlert,
     IncidentSummary,
@@ -60,7 +61,7 @@ from engine.summary.model import (
 )
 from engine.summary.names import label, labelled_anomaly
 from engine.summary.outage_times import clipped, total_ms
-from engine.summary.phrases import describe_anomaly
+from engine.summary.phrases import anomaly_texts
 from engine.summary.requested_plans import manual_action_result
 from engine.summary.traffic_impact import Periods
 from engine.summary.walks import with_walked_cause
@@ -147,6 +148,10 @@ def build_summary(
     is_over = incident.status.is_closed
     signs = incident.anomalies if seen.signs is None else seen.signs
     signs = sorted(signs, key=lambda it: -it.likelihood_permille)
+    anomalies = tuple(anomaly_texts(labelled_anomaly(council, it), over=is_over) for it in signs)
+    anomalies = anomalies or tuple(
+        AnomalyTexts(it, it, it) for it in _slowness(incident, over=is_over)
+    )
     ended = incident.ended
     texts = [as_past(it) for it in seen.findings] if is_over else seen.findings
     noticed_ms = seen.noticed_ms or seen.since_ms
@@ -189,8 +194,8 @@ def build_summary(
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
         felt=felt,
-        signs=tuple(describe_anomaly(labelled_anomaly(council, it), over=is_over) for it in signs)
-        or _slowness(incident, over=is_over),
+        signs=tuple(it.full for it in anomalies),
+        anomalies=anomalies,
         anomalous_services=tuple(dict.fromkeys(label(council, it.signal.service) for it in signs)),
         alerts=seen.alerts,
         suspects=tuple(with_recorded_exit(it, council, noticed_ms) for it in suspects),

@@ -18,6 +18,7 @@ from engine.summary.change_text import KIND_NAMES, as_one_change, change_stateme
 from engine.summary.findings import failing_routes, failing_sites, is_symptom, sites_with_error_page
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
+    AnomalyTexts,
     ExitKind,
     ExternalAlert,
     IncidentAction,
@@ -32,6 +33,7 @@ from engine.summary.phrases import (
     CLIENT_LOGIN_PHRASE,
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
+    UNNAMED_ALERT,
     in_tense,
     join_with_and,
     resolution_name,
@@ -120,6 +122,15 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
 
     ``release`` is the version that is named if the cause is a bad deployment.
     """
+    text = _describe_fault(cause, over=over, release=release)
+    is_whole = cause.finding or cause.walked or cause.is_requested_undo
+    if is_whole or not cause.complaint or cause.complaint_kind == CitationKind.STOP:
+        return text
+    return f"{text}: {cause.complaint}"
+
+
+def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
+    """Describe a cause without the problem that its orchestrator reports."""
     if cause.finding is not None:
         return cause.finding.statement
     if cause.walked is not None:
@@ -145,8 +156,7 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
             "",
         )
     version = f" ({release})" if release and cause.kind is FaultKind.BAD_DEPLOY else ""
-    text = in_tense(phrase, over=over).format(f"{cause.name}{version}")
-    return f"{text}: {cause.complaint}" if cause.complaint else text
+    return in_tense(phrase, over=over).format(f"{cause.name}{version}")
 
 
 def describe_problem(account: IncidentSummary) -> str:
@@ -165,13 +175,36 @@ def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bo
     return broke(cause, over=over, release=releases[-1].new if releases else "")
 
 
-def _observed_symptom(account: IncidentSummary) -> str:
+def _observed_symptom(account: IncidentSummary, *, has_share: bool = True) -> str:
     """Describe the incident's first finding, its alerts or its first anomaly; "" if it has none."""
     if account.finding is not None:
         return account.finding.statement
     if account.alerts:
         return describe_alerts(account.alerts, over=account.is_over)
-    return account.signs[0].partition(" (usually ")[0] if account.signs else ""
+    return next((it.current if has_share else it.plain for it in anomalies_of(account)), "")
+
+
+def anomalies_of(summary: IncidentSummary) -> tuple[AnomalyTexts, ...]:
+    """Return the anomalies of ``summary``. A summary in the form of an earlier release has only ``signs``."""
+    return summary.anomalies or tuple(
+        AnomalyTexts(
+            *(it, it.partition(" (usually ")[0], strip_measurements(it)),
+            is_alert=it.startswith(UNNAMED_ALERT),
+        )
+        for it in summary.signs
+    )
+
+
+def symptom_texts(summary: IncidentSummary, first: str = "") -> list[str]:
+    """Describe the anomalies, beginning with those of the service ``first``.
+
+    Named alerts are left out. So are the agents' first measurements, if the impact has a current one.
+    """
+    found = sorted(anomalies_of(summary), key=lambda it: not first or it.service != first)
+    has_impact = bool(describe_impact(summary))
+    return [
+        it.plain if has_impact else it.full for it in found if not (it.is_alert and summary.alerts)
+    ]
 
 
 def _assumed_symptom(account: IncidentSummary) -> str:
@@ -259,7 +292,7 @@ def _has_recovered(account: IncidentSummary) -> bool:
 
 
 def strip_measurements(seen: str) -> str:
-    """Remove the percentages from the description of an anomaly.
+    """Remove the percentages from the description of an anomaly that exists only as text.
 
     The result reads like ``requests from customers to gateway fail``.
     """
@@ -313,13 +346,13 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
 def _short_problem(account: IncidentSummary) -> str:
     cause, names = account.cause, service_names(account)
     if cause is None:
-        symptom = _first_clause(strip_measurements(_observed_symptom(account)))
+        symptom = _first_clause(_observed_symptom(account, has_share=False))
         return capitalize_first(symptom or _assumed_symptom(account), names)
     if cause.finding is not None:
         return capitalize_first(_first_clause(cause.finding.statement), names)
-    text = broke(cause, over=account.is_over or _has_recovered(account))
+    text = _describe_fault(cause, over=account.is_over or _has_recovered(account))
     status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
-    return capitalize_first(text.removesuffix(f": {cause.complaint}"), names) + status
+    return capitalize_first(text, names) + status
 
 
 def service_names(account: IncidentSummary | None) -> list[str]:
@@ -360,11 +393,8 @@ def _observed_headline(account: IncidentSummary) -> str:
         return ": ".join(filter(None, (impact, describe_problem(account)))) + status
     if account.finding is not None and account.finding.check.startswith((TRAFFIC_PREFIX, "site.")):
         impact = ""  # The finding has its own share of failed requests.
-    symptom = _observed_symptom(account)
     # Two different percentages in one line would seem to contradict each other.
-    seen = ": ".join(
-        filter(None, (impact, _PERCENT_PREFIX.sub("", symptom) if impact else symptom))
-    )
+    seen = ": ".join(filter(None, (impact, _observed_symptom(account, has_share=not impact))))
     # A weak suspect is listed in the notification's body, but is not worth a headline.
     has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
     verdict = "cause not confirmed" if has_lead else _CAUSE_UNKNOWN

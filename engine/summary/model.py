@@ -98,6 +98,18 @@ class SuspectedCause(SummaryStruct, frozen=True):
         return self.label or self.service
 
 
+class AnomalyTexts(SummaryStruct, frozen=True):
+    """An anomaly in words, with and without its values."""
+
+    full: str
+    current: str
+    """Without the usual value."""
+    plain: str
+    """Also without the share of requests, which could contradict the current user impact."""
+    service: str = ""
+    is_alert: bool = False
+
+
 class ExternalAlert(SummaryStruct, frozen=True):
     """An alert from another monitoring system that relates to the incident."""
 
@@ -264,6 +276,8 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """When users were served again, if that is known to precede ``ended_ms``."""
     sites_down_ms: int = 0
     """For how long a site of the closed incident was down."""
+    anomalies: tuple[AnomalyTexts, ...] = ()
+    """The data behind ``signs``, in the same order."""
 
     @property
     def lasted_ms(self) -> int:

@@ -24,6 +24,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.summary.guarded_phrases import guarded_action_phrase
+from engine.summary.model import AnomalyTexts
 
 _TENSE_CHOICE = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
 
@@ -149,6 +150,21 @@ def describe_anomaly(anomaly: Anomaly, *, over: bool = True) -> str:
     return in_tense(_finding_phrase(anomaly) or _anomaly_phrase(anomaly), over=over)
 
 
+def anomaly_texts(anomaly: Anomaly, *, over: bool) -> AnomalyTexts:
+    """Describe an anomaly in each of the forms that a summary needs."""
+
+    def worded(**omitted: bool) -> str:
+        return in_tense(_finding_phrase(anomaly) or _anomaly_phrase(anomaly, **omitted), over=over)
+
+    return AnomalyTexts(
+        full=worded(),
+        current=worded(has_usual=False),
+        plain=worded(has_usual=False, has_share=False),
+        service=anomaly.signal.service,
+        is_alert=anomaly.signal.kind is SignalKind.ALERT,
+    )
+
+
 def is_finding_anomaly(anomaly: Anomaly) -> bool:
     """Check whether ``anomaly`` stands for the critical finding of a direct check."""
     is_event = anomaly.signal.kind is SignalKind.EVENTS and anomaly.observed_permille == 1_000
@@ -166,10 +182,12 @@ def _finding_phrase(anomaly: Anomaly) -> str:
     return ""
 
 
-def _anomaly_phrase(anomaly: Anomaly) -> str:
+def _anomaly_phrase(anomaly: Anomaly, *, has_usual: bool = True, has_share: bool = True) -> str:
     signal, seen, usual = anomaly.signal, anomaly.observed_permille, anomaly.expected_permille
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
+    share = f"{seen / 10:.0f}% of " if has_share else ""
+    usually = f" (usually {usual / 10:.0f}%)" if has_usual else ""
     match signal.kind:
         case SignalKind.RELEASE:
             suspected = f"a change of {signal.service} [is|was] suspected"
@@ -187,14 +205,12 @@ def _anomaly_phrase(anomaly: Anomaly) -> str:
         case _ if not seen and not usual:
             return f"{where} {signal.kind} [is|was] outside the normal range"  # There are no values to report.
         case SignalKind.ERRORS:
-            return f"{seen / 10:.0f}% of requests {asked} [fail|failed] (usually {usual / 10:.0f}%)"
+            return f"{share}requests {asked} [fail|failed]{usually}"
         case SignalKind.LATENCY:
-            return (
-                f"{seen / 10:.0f}% of requests {asked} [are|were] slow (usually {usual / 10:.0f}%)"
-            )
+            return f"{share}requests {asked} [are|were] slow{usually}"
         case SignalKind.TRAFFIC:
             return f"traffic {asked} [is|was] at {seen / max(1, usual):.0%} of the usual rate"
         case kind if kind.is_bounded:
-            return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {kind} (usually {usual / 10:.0f}%)"
+            return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {kind}{usually}"
         case _:
             return f"{where} {signal.kind} [is|was] outside the normal range"

@@ -161,7 +161,8 @@ def _chart_lines(
 
 def _headline(brief: IncidentBrief, width: int, *, is_short: bool) -> list[str]:
     """Wrap the headline. If ``is_short`` and the cause below repeats it, cut it to one line."""
-    cause = brief.cause.partition(": ")[2].casefold()
+    # Older engines lack the field, but the text follows the status and a colon.
+    cause = (brief.problem or brief.cause.partition(": ")[2]).casefold()
     if is_short and cause and cause in brief.headline.casefold():
         return [fit_to_width(clean(brief.headline), width).rstrip()]
     return wrap_exact(brief.headline, width)

@@ -6,6 +6,7 @@ and calls ``place_labels`` to position them.
 
 import numpy as np
 
+from controlroom.shared.row_accessors import plan_title
 from controlroom.window.scene.agent_ring import HEIGHT
 from controlroom.window.scene.buffers import Floats, lifted
 from controlroom.window.scene.camera import SceneCamera
@@ -338,7 +339,7 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
             sub = f"✓ {it.accepts} accept{against} · {it.threshold} needed"
             if it.signatures:
                 sub = f"▣ {len(it.signatures)} signatures, {it.quorum} needed"
-            title = _short(row.plan)
+            title = _short(plan_title(row)) or "a plan"
             found.append(
                 Label(
                     "plan",
@@ -389,8 +390,8 @@ def _acted(it: IncidentTiming) -> tuple[str, Colour]:
     return "✓ acted", GOLD
 
 
-def _short(plan: str) -> str:
-    return plan.partition(" (")[0][:48] or "a plan"
+def _short(text: str) -> str:
+    return text[:48]
 
 
 def _notes(frame: SceneFrame) -> list[Label]:

@@ -154,7 +154,7 @@ class LedgerFault(NamedTuple):
 
 
 def fault_in(notices: Iterable[str]) -> LedgerFault | None:
-    """Return the ledger problem among a running engine's console notices, or None."""
+    """Return the ledger problem in the notices of an older engine, which lacks ``SwarmRow.ledger_fault``."""
     for notice in notices:
         if notice.startswith(_NOTICE):
             why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)

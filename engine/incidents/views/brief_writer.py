@@ -9,7 +9,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import IncidentKey
 from engine.incidents.views.alarms import escalation_alarms
 from engine.incidents.views.briefs import BriefContext, fix_to_show, incident_brief
-from engine.incidents.views.check_facts import failed_checks
+from engine.incidents.views.check_facts import failed_check_texts
 from engine.incidents.views.incident import why_no_plan
 from engine.incidents.views.plan_details import ENGINE_HOST, plan_details
 from engine.incidents.views.timelines import IncidentTimelines
@@ -109,11 +109,7 @@ class BriefWriter:
         proposal = fix_to_show(incident, machine)
         needs_person = not summary.is_over and not incident.status.is_automatic
         alarms = escalation_alarms(machine, window, now_ms, resources) if needs_person else ()
-        checks = [
-            check
-            for it in failed_checks(incident, summary, window)
-            for check in it.words.split("; ")
-        ]
+        checks = failed_check_texts(incident, summary, window)
         suspect = state.services.get(row.suspect or "")
         if suspect and suspect.health is Health.BROKEN and suspect.note and not summary.is_over:
             # The note already ends with the failed check, if there is one.

@@ -44,12 +44,11 @@ from engine.summary.formatting import (
     format_user_share,
     service_names,
     short_headline,
-    strip_measurements,
+    symptom_texts,
     with_repeat_counts,
 )
 from engine.summary.model import IncidentSummary, PrecedingChange
 from engine.summary.names import command_name, label, labelled_plan
-from engine.summary.phrases import UNNAMED_ALERT
 from engine.summary.requested_plans import proposal_origin
 from engine.summary.walks import all_hops, walk_command
 
@@ -119,6 +118,7 @@ def incident_brief(
         impact=_impact(summary, context),
         impact_service=context.impact_service,
         cause=_cause(summary),
+        problem=describe_problem(summary) if summary.cause is not None else "",
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
         request_path=tuple(all_hops(summary)),
         what_changed=(*comparison, *changes, *describe_change_coverage(summary)),
@@ -241,11 +241,8 @@ def _evidence(summary: IncidentSummary, context: BriefContext) -> Iterator[str]:
     yield from (it.statement for it in others if is_symptom(it))
     if summary.alerts:
         yield capitalize_first(describe_alerts(summary.alerts, over=summary.is_over))
-    # A finding's anomaly has no values of its own, and the impact has the current share of errors.
-    signs = sorted(summary.signs, key=lambda it: best is None or f" {best.name} " not in f" {it} ")
-    for sign in signs if not summary.findings else ():
-        if not (summary.alerts and sign.startswith(UNNAMED_ALERT)):
-            yield strip_measurements(sign) if describe_impact(summary) else sign
+    if not summary.findings:  # A finding's anomaly has no values of its own.
+        yield from symptom_texts(summary, best.name if best is not None else "")
 
 
 def _next_step(

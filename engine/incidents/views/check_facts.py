@@ -19,6 +19,14 @@ def failed_checks(
 
     Yield nothing if no check failed.
     """
+    if found := failed_check_texts(incident, account, window):
+        yield NotificationField(FieldLabel.FAILED_CHECK, "; ".join(found))
+
+
+def failed_check_texts(
+    incident: IncidentLifecycleState, account: IncidentSummary, window: SlidingWindow | None
+) -> list[str]:
+    """Describe each failed probe and health check of ``incident``."""
     suspects = account.suspects[:1]
     found = [f"{it.name} {it.check}" for it in suspects if it.check]
     if window is not None:
@@ -31,10 +39,7 @@ def failed_checks(
             if (it.service in services or (it.check == PROBE and is_about_users))
             and not _is_outdated(it, window)
         ]
-    if found:
-        yield NotificationField(
-            FieldLabel.FAILED_CHECK, "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS])
-        )
+    return list(dict.fromkeys(found))[:MAX_CHECKS]
 
 
 def _is_outdated(failure: CheckFailure, window: SlidingWindow) -> bool:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from engine.changes.model import ChangeReport
 from engine.checks.model import CheckReport
+from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, describe_action
@@ -145,7 +146,9 @@ def unavailable_check_rows(reports: Iterable[CheckReport]) -> dict[str, SourceRo
             name += f" on {report.node}" if report.node else ""
             needs = f"; needs {it.permission}" if it.permission else ""
             why = f"cannot run: {it.error.rstrip('.')}{needs}"
-            rows[name] = SourceRow(name, Health.WARN, 0, 0, 0, why)
+            is_log = it.service and ROUTE_ERRORS.id in it.checks and not it.is_omission
+            uncounted = (it.service, it.problem) if is_log else ()
+            rows[name] = SourceRow(name, Health.WARN, 0, 0, 0, why, uncounted=uncounted)
     return dict(list(rows.items())[:MAX_UNAVAILABLE_CHECKS])
 
 

@@ -70,8 +70,7 @@ def _silent_sources(state: ScreenState) -> Iterator[GapRow]:
 def _unavailable_checks(reports: Iterable[CheckReport]) -> Iterator[GapRow]:
     for report in reports:
         for status in report.collectors:
-            # A collector's error is a fact, often followed by its fix.
-            fact, _, fix = status.error.rstrip(".").partition(". ")
+            fact, fix = status.problem, status.remedy
             if status.is_unsupported:
                 name = status.name + (f" on {report.node}" if report.node else "")
                 summary = f"Not supported here: {name} ({fact})"

@@ -69,16 +69,15 @@ from engine.summary.formatting import (
     affected_sites,
     broke,
     capitalize_first,
-    describe_impact,
     headline,
     logged_cause_id,
     name_sites,
-    strip_measurements,
+    symptom_texts,
 )
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
 from engine.summary.names import command_name, label, labelled
-from engine.summary.phrases import UNNAMED_ALERT, describe_action
+from engine.summary.phrases import describe_action
 from engine.summary.requested_plans import proposal_origin
 from engine.summary.walks import failing_hop, walk_advice
 from engine.telemetry.sliding_window import SlidingWindow
@@ -387,15 +386,8 @@ def _stage(incident: IncidentLifecycleState) -> NotificationStage:
 def _impact(
     incident: IncidentLifecycleState, council: IncidentStateMachine, account: IncidentSummary
 ) -> Iterator[NotificationField]:
-    # Alerts are listed separately, by name.
-    named = UNNAMED_ALERT if account.alerts else "\n"
-    signs = [it for it in account.signs if not it.startswith(named)]
-    if signs:
-        # The title has the current failure rate. The agents' first measurement would contradict it.
-        yield NotificationField(
-            FieldLabel.SYMPTOM,
-            "; ".join(map(strip_measurements, signs) if describe_impact(account) else signs),
-        )
+    if symptoms := symptom_texts(account):
+        yield NotificationField(FieldLabel.SYMPTOM, "; ".join(symptoms))
     subject = council.manifest.objective.subject
     callers = [
         label(council, it) for it in council.manifest.callers_of(incident.subject)[:MAX_NAMED]

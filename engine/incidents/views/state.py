@@ -176,6 +176,7 @@ class Projection:
         trace: DropCounter | None = None,
         bus_dropped: int = 0,
         notices: Sequence[str] = (),
+        ledger_fault: tuple[str, str] | None = None,
     ) -> ScreenState:
         """Return the state that UI clients should show now."""
         council, story = self._council, self.story
@@ -215,7 +216,7 @@ class Projection:
 
         return ScreenState(
             at_ms=now_ms,
-            swarm=swarm,
+            swarm=replace(swarm, ledger_fault=ledger_fault and tuple(ledger_fault)),
             slo=self._probe.row(),
             incident=row_of(incident) if incident is not None else None,
             beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},

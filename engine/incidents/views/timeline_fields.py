@@ -5,7 +5,7 @@ Programs use these fields, so that they never need to parse the entry's text.
 
 from collections.abc import Iterable, Sequence
 
-from engine.consensus.state_machine import StateEvent
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.types import (
     AgentId,
     AgentKeyReplaced,
@@ -23,8 +23,11 @@ from engine.core.types import (
     StepExecuted,
     UndoStepExecuted,
 )
+from engine.incidents.views.operation_text import hypothesis_in_words
+from engine.summary.names import labelled
+from engine.summary.phrases import describe_action
 
-__all__ = ["convicted_by", "outcome_of", "subjects_of"]
+__all__ = ["convicted_by", "outcome_of", "subjects_of", "title_of"]
 
 
 def outcome_of(operation: Operation | None) -> str:
@@ -34,6 +37,18 @@ def outcome_of(operation: Operation | None) -> str:
             return str(operation.outcome)
         case PlanAssessed():
             return str(operation.verdict)
+        case _:
+            return ""
+
+
+def title_of(operation: Operation | None, machine: IncidentStateMachine) -> str:
+    """Return the top suspect of a diagnosis or the actions of a proposal, or "" for other operations."""
+    match operation:
+        case IncidentDiagnosed() if operation.hypotheses:
+            return hypothesis_in_words(labelled(machine, operation.hypotheses[0]))
+        case PlanProposed():
+            actions = (labelled(machine, it) for it in operation.plan.actions)
+            return ", then ".join(describe_action(it, over=False) for it in actions)
         case _:
             return ""
 

@@ -48,7 +48,7 @@ from engine.diagnosis.records import RECORD_KINDS
 from engine.incidents.views.blockers import approval_reason
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.operation_text import describe
-from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of
+from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
@@ -309,7 +309,10 @@ class IncidentTimelines:
             return
         kind, who, text = said
         outcome, concerned = self._meaning(happening, key)
-        row = TimelineEntry(at_ms, happening.sequence_number, kind, who, text, outcome, concerned)
+        title = title_of(happening.operation, self._council)
+        row = TimelineEntry(
+            at_ms, happening.sequence_number, kind, who, text, outcome, concerned, title
+        )
         everywhere = key is None and happening.kind in _GLOBAL_EVENT_KINDS
         for timeline in self._where(key, everywhere=everywhere):
             timeline.append(row)

@@ -18,8 +18,9 @@ from engine.checks.sites.catalogue import (
 )
 from engine.checks.tracking import with_chain
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
-from engine.core.types import PlanProposed
+from engine.core.types import IncidentDiagnosed, PlanProposed
 from engine.incidents.views.situation import troubles
+from engine.incidents.views.timeline_fields import title_of
 from engine.notify.channels.discord import render_discord_message
 from engine.notify.channels.slack import render_slack_message
 from engine.notify.channels.teams import render_teams_card
@@ -166,3 +167,9 @@ def test_every_channel_to_a_phone_has_the_cause_once_and_leads_to_the_rest(serve
     # A headline that is too long loses its middle.
     cut = replace(message, title=message.title * 4)
     assert FieldLabel.CONFIRMED in {it.label for it in phone_lines(cut, None)}
+
+
+def test_the_title_of_a_diagnosis_and_of_a_proposal_is_a_field(server):
+    outage(server, "walk.logged_error", WEB, is_confirmed=False)
+    titles = {type(it): title_of(it, server.council) for it in reversed(server.submitted)}
+    assert (titles[IncidentDiagnosed], titles[PlanProposed]) == ("web errors", "restart web")

@@ -186,3 +186,10 @@ def test_what_is_granted_is_no_refusal(line: str) -> None:
 def test_a_peer_that_exits_before_replying_has_not_answered() -> None:
     with pytest.raises(ConnectionError):
         parse_reply("")
+
+
+def test_the_title_of_an_entry_does_not_depend_on_its_text() -> None:
+    older = TimelineEntry(1, 1, "proposed", "resolution-1", "restart web (pid 7); low risk")
+    newer = replace(older, text="Reworded (at length); entirely", title="restart web")
+
+    assert row_accessors.title_of(older) == row_accessors.title_of(newer) == "restart web"

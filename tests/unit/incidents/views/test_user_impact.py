@@ -49,7 +49,9 @@ def test_users_are_not_called_healthy_while_their_requests_cannot_be_counted():
     site.find(DISK, PROXY)
     site.run(6)
     error = "The access log /var/log/a.log is on a full filesystem. Free space there."
-    status = CollectorStatus(name="access log of proxy", checks=(), service=PROXY, error=error)
+    status = CollectorStatus(
+        name="requests", checks=("traffic.route_errors",), service=PROXY, error=error
+    )
     state = site.state(sources=unavailable_check_rows([CheckReport(at_ms=1, collectors=(status,))]))
     assert user_facing_health(state).health is Health.UNKNOWN
     assert state.incident.brief.impact == (
