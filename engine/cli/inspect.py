@@ -114,8 +114,8 @@ def run(args: argparse.Namespace) -> int:
     from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
     from engine.core.codec import Malformed
     from engine.host.local import HOST
+    from engine.summary.inspection import cause_lines, causes_data
     from engine.telemetry.log_redaction import printable
-    from engine.walk.printing import walk_lines
 
     try:
         found, notice = _inspection(args)
@@ -131,12 +131,13 @@ def run(args: argparse.Namespace) -> int:
         added = to_builtins(
             {"walks": found.walks, "host_changes": found.changes, "active_tests": tests}
         )
+        added["causes"] = causes_data(found.causes)
         print(json.dumps(report_data(found.report, names) | added, indent=2))
     else:
         *findings, summary = report_lines(found.report, verbose=args.verbose)
         listed = (f"{it} (stopped)" if it in found.stopped else it for it in names)
         services = f"Services: {', '.join(listed) or 'none found'}."
-        chains = (line for it in found.walks for line in (*walk_lines(it), ""))
+        chains = cause_lines(found.causes, found.walks)
         is_asked = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
         changes = (*describe_host_changes(found.changes, now_ms), "") if is_asked else ()
         print(printable("\n".join((*chains, *changes, *findings, services, summary))))

@@ -646,6 +646,7 @@ class Engine:
                 processes=self._supervisor.states,
                 trace=self._trace,
                 bus_dropped=self._bus.dropped,
+                ledger_fault=self._follower.fault,
                 notices=(
                     *self._folder.notices,
                     *self._ledger_notices(),

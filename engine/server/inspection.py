@@ -29,15 +29,15 @@ from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
 from engine.config.discovery.calls import infer_calls
-from engine.config.discovery.scan import DiscoveryOptions, list_services
+from engine.config.discovery.scan import DiscoveryOptions, list_services, local_platforms
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.codec import Malformed
 from engine.core.integrations import Role, integration_of
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.diagnosis.inspection import InspectedCause, decide_inspection
 from engine.host.clock import HostClock
 from engine.host.processes import all_pids, arguments_of, name_of, parent_of
-from engine.integrations.docker.find import docker_host
 from engine.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
@@ -68,6 +68,8 @@ class Inspection(msgspec.Struct, frozen=True):
     changes: RecentHostChanges = RecentHostChanges()
     stopped: tuple[str, ...] = ()
     """The services that somebody has stopped."""
+    causes: tuple[InspectedCause, ...] = ()
+    """The decided cause of each independent problem."""
 
 
 class OtherMachines(Protocol):
@@ -104,7 +106,7 @@ async def inspect_machine(
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
     """
-    tools = ("systemd", "supervisord", "pm2", *(() if await docker_host() else ("docker",)))
+    tools = await local_platforms()
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
     states = await read_states(found)
@@ -169,7 +171,8 @@ async def inspect_machine(
     )
     report = replace(report, findings=tuple(findings), collectors=collectors, sites=sites)
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
-    return Inspection(services, report, tuple(walks), recent_host_changes(report.at_ms), stopped)
+    changes, causes = recent_host_changes(report.at_ms), decide_inspection(report, walks, services)
+    return Inspection(services, report, tuple(walks), changes, stopped, causes)
 
 
 async def _walk_elsewhere(target: str, fleet: OtherMachines | None, unknown: Malformed) -> Walk:

@@ -112,6 +112,9 @@ def _facts(found: Inspection) -> Iterator[str]:
         if finding.severity >= FindingSeverity.WARNING:
             subject = f"{finding.object.kind} {finding.object.name}"
             yield f"finding {finding.check}: {finding.severity.name.lower()}, {subject}"
+    for decided in found.causes:
+        subject = f"{decided.object.kind} {decided.object.name}"
+        yield f"cause {decided.id}: {decided.strength.name.lower()}, {subject}"
     for walk in found.walks:
         yield f"walk {walk.target}: {walk.state}"
         if cause := walk.cause:

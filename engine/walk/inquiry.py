@@ -130,7 +130,7 @@ class Inquiry:
             stores = (stopped_store(it, self._services) for it in own)
             yield from (suspected(self.ask(it)) for it in stores if it)
         for cause in service.known_causes[:1]:
-            self.steps.append(Step(f"{name}: {cause.check}", StepResult.FAILED))
+            self.steps.append(Step(f"direct checks of {name}", StepResult.FAILED))
             yield cause
         if symptom.is_timeout:
             yield waits.own_wait(name, processes)

@@ -47,7 +47,7 @@ def inspect_with(monkeypatch, walks, timeout_s=120):
     async def run_once(_):
         return EMPTY
 
-    monkeypatch.setattr(inspection, "docker_host", nothing)
+    monkeypatch.setattr(inspection, "local_platforms", nothing)
     monkeypatch.setattr(inspection, "read_states", nothing)
     monkeypatch.setattr(inspection, "list_services", no_services)
     monkeypatch.setattr(inspection, "_unmanaged_servers", lambda _: ())
