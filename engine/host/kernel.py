@@ -1,7 +1,10 @@
 """Readings of the kernel's own files, which are named by their path below ``/proc``."""
 
+import re
+
 from engine.host import files
 
+_TABLE = re.compile(r"/sys/.*|/proc/(?!.*/(?:root|cwd|fd)/|.*\b(?:environ|cmdline)$).*")
 VIRTUAL_PATHS = ("/dev/", "/proc/", "/sys/", "/memfd:")
 
 
@@ -30,6 +33,11 @@ def parse_counters(content: str) -> dict[str, int]:
     """Return the ``name number`` lines of a text."""
     rows = (it.split() for it in content.splitlines())
     return {it[0].rstrip(":"): int(it[1]) for it in rows if len(it) > 1 and it[1].isdigit()}
+
+
+def is_table(file: str) -> bool:
+    """Check for a file in which the kernel lists numbers and names, and no text of a process."""
+    return _TABLE.fullmatch(file) is not None
 
 
 def is_virtual(file: str) -> bool:

@@ -19,10 +19,13 @@ from engine.core.redaction import redact_output
 from engine.core.secret_forms import MASK, mask_credentials
 from engine.core.secret_names import (
     SECRET_HINT,
+    announces_identifier,
+    holds_credential,
     is_harmless_under_secret_name,
     is_secret_file,
     is_secret_name,
 )
+from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.telemetry.log_redaction import without_sql_literals
 
@@ -35,6 +38,7 @@ _LOG_LINE = re.compile(
 _PRIVATE_KEY = re.compile(
     r"(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----).*?(?=-----END|\Z)", re.DOTALL
 )
+_COMMENT = re.compile(r"\s*(?:[#;]|//)")
 _CERTIFICATE = re.compile(r"(-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----)")
 _MAY_HAVE_SECRET = re.compile(r"[@?]|[\w+/-]{16}|\s-[pauw]")
 _ADDRESS = re.compile(
@@ -77,7 +81,7 @@ class HostRedactor:
         return _edited(self.subject(stored), self._without_repeated)
 
     def _answer(self, it: StoredAnswer) -> StoredAnswer:
-        if it.reading == "socket.diagnostics":  # The kernel's binary rows hold only numbers.
+        if _is_kernel_table(it):
             return it
         path = str(_first(it.subject))
         is_secret = it.reading.startswith("file.") and is_secret_file(path)
@@ -87,7 +91,7 @@ class HostRedactor:
         )
 
     def _finished(self, it: StoredAnswer) -> StoredAnswer:
-        if it.reading == "socket.diagnostics":
+        if _is_kernel_table(it):
             return it
         subject = _edited(it.subject, self._without_repeated)
         value, error = (_edited(part, self._without_people) for part in (it.value, it.error))
@@ -110,13 +114,13 @@ class HostRedactor:
             return "".join(parts)
         pieces = _SEPARATOR.split(_PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text))
         lines = pieces[::2]
-        settings = ["" if is_log or _LOG_LINE.match(it) or it[:2] == '{"' else it for it in lines]
+        settings = ["" if is_log or not _is_setting(it) else it for it in lines]
         self._own_addresses.update(_ADDRESS.findall("\n".join(settings)))
-        for index, name, secret in (
-            named_secrets(settings) if SECRET_HINT.search(text) or "@" in text else ()
-        ):
-            self._learn(secret)
-            lines[index] = _without(lines[index], name, secret)
+        if SECRET_HINT.search(text) or "@" in text:
+            for index, name, secret in named_secrets([_suspect(it) for it in settings]):
+                if name == "://" or holds_credential(name, secret):
+                    self._learn(secret)
+                lines[index] = _without(lines[index], name, secret)
         if "\0" in text:  # A command's option and its value are separate words.
             for index in _secret_arguments(lines):
                 self._learn(lines[index])
@@ -128,8 +132,11 @@ class HostRedactor:
         if not (_MAY_HAVE_SECRET.search(line) or SECRET_HINT.search(line)):
             return line
         if line not in self._lines:
+            shown = line
+            for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
+                shown = _without(shown, name, secret)
             edited = _edited_json(line, self._text)
-            self._lines[line] = edited or redact_output(mask_credentials(_HASHED.sub(MASK, line)))
+            self._lines[line] = edited or redact_output(mask_credentials(_HASHED.sub(MASK, shown)))
         return self._lines[line]
 
     def _learn(self, secret: str) -> None:
@@ -168,6 +175,23 @@ _STATEMENTS = frozenset(
     {"SELECT ", "INSERT ", "UPDATE ", "DELETE ", "REPLACE", "CREATE ", "ALTER U", "ALTER R"}
 )
 Edit = Callable[[str, str], str]
+
+
+def _is_kernel_table(it: StoredAnswer) -> bool:
+    is_file = it.reading == "file.bytes" and is_table(str(_first(it.subject)))
+    return is_file or it.reading.startswith("socket.") or it.reading == "process.line"
+
+
+def _is_setting(line: str) -> bool:
+    return not (_LOG_LINE.match(line) or _COMMENT.match(line) or line[:2] == '{"')
+
+
+def _suspect(line: str) -> str:
+    """Return "" for a setting that only lists names, such as ``After=ask-password.service``."""
+    name, has_value, value = line.partition("=")
+    is_directory = name in ("PWD", "OLDPWD") and value.startswith("/")
+    is_list = has_value and name.isalpha() and not re.search(r"=|://", value)
+    return "" if is_directory or (is_list and announces_identifier(name)) else line
 
 
 def _is_secret_field(name: str) -> bool:

@@ -137,9 +137,10 @@ def run(args: argparse.Namespace) -> int:
     path, results = args.json or directory / "faults.json", Results(fleet.name, args.seed)
     for start in range(MAX_STARTS):
         tried = [*results.without_effect, *(it.attempt.fault.label for it in results.faults)]
-        mode = "live" if args.live else "record" if recordings else "inspect"
+        out = directory / f"start-{start + 1}"
+        mode = "live" if args.live else f"record:{out}" if recordings else "inspect"
         arguments = [mode, str(args.seed), str(args.count - len(results.faults)), *tried]
-        with closing(_play(fleet, directory / f"start-{start + 1}", arguments)) as messages:
+        with closing(_play(fleet, out, arguments)) as messages:
             for message in messages:
                 _record(results, message, fleet)
                 if recordings:
@@ -206,6 +207,7 @@ def copy_recording(source: Path, destination: Path) -> None:
     }
     for path, neutral in own.items():
         content = content.replace(bytes(path), neutral.encode())
+    content = re.sub(rb"/runs/\d{8}-", b"/run-", content)
     replace_file(destination, lzma.compress(content), mode=0o600)
 
 

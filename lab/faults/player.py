@@ -1,12 +1,11 @@
 """The process that runs on a fleet's server: it learns the fleet, injects faults and inspects.
 
 Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect``,
-``record`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
-line for each result. In the mode ``record``, each inspection leaves a recording in ``$OUT``.
+``record:DIR`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
+line for each result. In the second mode, each inspection leaves a recording in that directory.
 """
 
 import asyncio
-import os
 import subprocess
 import sys
 import time
@@ -264,7 +263,7 @@ def main() -> None:
     try:
         server = Server()
         name, mode, seed, count, *tried = sys.argv[1:]
-        recordings = Path(os.environ["OUT"]) if mode == "record" else None
+        recordings = Path(mode.removeprefix("record:")) if mode.startswith("record:") else None
         Player(load_fleet(name), server, recordings).play(
             int(seed), int(count), tried, is_live=mode == "live"
         )

@@ -75,6 +75,7 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
         "server {\n  ssl_certificate_key /etc/ssl/private/shop.key;\n  proxy_pass http://app;\n}\n",
         '2027-01-01 10:00:00 UTC FATAL:  password authentication failed for user "shop"\n',
         '{"MESSAGE": "FATAL: password authentication failed for user shop"}\n',
+        "PWD=/srv/shop\0Before=ask-password.service shop.service\0",
         "Id=getty@tty1.service\nPrivateTmp=yes\nAfter=postgresql@15-main.service\n",
         f"-----BEGIN CERTIFICATE-----\n{'MIIBx9Qz7Kp2' * 5}\n-----END CERTIFICATE-----\n",
         "\udcff\udcfe binary",
@@ -82,6 +83,12 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
 )
 def test_the_evidence_stays(text):
     assert redacted(text) == [text]
+
+
+def test_the_kernels_tables_stay_but_not_a_file_below_the_root_of_a_process():
+    assert redacted(b"SigQ:\t0/9", path="/proc/1/status") == [b"SigQ:\t0/9"]
+    for path in ("/proc/1/environ", "/proc/1/root/etc/app.conf"):
+        assert redacted(b"PASSWORD=sunshine", path=path) == [b"PASSWORD=<secret>"]
 
 
 def test_visitors_stay_distinct_but_lose_their_addresses():
