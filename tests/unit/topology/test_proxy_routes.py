@@ -7,6 +7,7 @@ from socketserver import UnixStreamServer
 import pytest
 
 from engine.topology.proxy.model import Address, Binding
+from tests.replayed import record, replay
 from tests.unit.topology.test_proxy_config import MAIN, read
 from tests.unit.topology.test_real_routes import serving
 
@@ -158,6 +159,8 @@ def test_a_labelled_container_is_an_upstream_also_while_it_is_stopped(tmp_path, 
         assert (host.names, routes(host)) == (("a.test", "www.a.test"), {"/": "10.1.0.2:81"})
         shop.update(State="exited", Ports=None)
         assert routes(read(tmp_path, {}, "traefik").hosts[0]) == {"/": "shop:81"}
+        stopped, recording = record(lambda: read(tmp_path, {}, "traefik"))
+    assert replay(recording, lambda: read(tmp_path, {}, "traefik")) == (stopped, [])
     assert "labels of the containers" in read(tmp_path, {}, "traefik").problems[0]
 
 

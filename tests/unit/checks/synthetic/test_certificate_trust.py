@@ -5,6 +5,7 @@ from cryptography import x509
 
 from engine.checks.synthetic.certificates import TlsEndpoint
 from engine.checks.synthetic.read import certificates, tls
+from tests.replayed import replayed
 from tests.unit.checks.synthetic.servers import PEM, issue, presenting, serving
 from tests.unit.checks.synthetic.test_certificates import CRITICAL, ROOT, SITE, WARNING, found
 
@@ -45,6 +46,13 @@ def test_only_a_loss_of_trust_is_critical(tmp_path, monkeypatch, chain, check, a
         ):
             server.tls = context
             assert found(checker, later_s) == expected
+
+
+def test_the_reason_for_distrust_replays(tmp_path, monkeypatch):
+    monkeypatch.setattr(tls, "TIMEOUT_S", 60)
+    with serving(tls=presenting(tmp_path, issue(SITE, 60))) as server:
+        endpoint = TlsEndpoint(host="127.0.0.1", port=server.server_port, server_name=SITE)
+        assert replayed(lambda: tls.read_distrust(endpoint)) == "it is self-signed"
 
 
 def test_silent_sites_are_tried_in_turns_and_ever_less_often(monkeypatch):

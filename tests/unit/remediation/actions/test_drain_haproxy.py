@@ -10,10 +10,14 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.collector import CheckContext, ServiceTarget
 from engine.integrations.haproxy import drain as haproxy_drain
+from engine.integrations.haproxy.collectors import COLLECTORS
 from engine.integrations.haproxy.runtime import admin_socket, read_servers, send_command
 from engine.platforms.action_context import ActionContext
+from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.drain_instance import BalancerDrainHandler
+from tests.replayed import replayed
 from tests.unit.remediation.actions.test_drain_instance import drain
 
 pytestmark = pytest.mark.skipif(not shutil.which("haproxy"), reason="needs haproxy")
@@ -135,6 +139,21 @@ async def test_a_socket_that_another_haproxy_took_over_is_not_used(proxies):
     await proxies.start()
     await proxies.start()
     assert not admin_socket([proxies.processes[0].pid])
+
+
+async def test_the_servers_of_a_backend_replay(proxies):
+    await proxies.start()
+    services = (ServiceTarget(name="balancer", pids=(proxies.processes[0].pid,)),)
+    context = CheckContext(now_ms=0, services=services, once=True)
+
+    [result] = replayed(lambda: [it.collect(context) for it in COLLECTORS(services)])
+
+    assert {it.name for it in result.servers} == {"web/a", "web/b", "health/a"}
+
+
+async def test_a_service_without_a_load_balancer_is_not_drained():
+    with pytest.raises(ActionRefusedError, match="HAProxy is not running"):
+        await BalancerDrainHandler(lambda _: ()).dry_run(drain("a"))
 
 
 def _can_unshare():
