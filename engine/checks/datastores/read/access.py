@@ -167,7 +167,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
     def _rejection_of(self, login: Login, /) -> str | None:
         """Return the store's reason, if an earlier rejection forbids this login now."""
         found = self.rejected_logins.forbidding(self._attempt(login), self._time_ms())
-        return found and (found.reason or "the login was rejected")
+        return None if found is None else found.reason or "the login was rejected"
 
     @reading("store.login_noted", key=lambda self, login, _: (self.service, login.key))
     def _note_login(self, login: Login, rejection: str | None, /) -> None:

@@ -48,7 +48,7 @@ def load_account(directory: Path | None, service: str) -> StoredAccount | None:
     """Return the stored account of a service, or None if there is no readable one."""
     passwords = [WITHHELD]
     account = _read_account(directory, service, passwords.append)
-    return account and msgspec.structs.replace(account, password=passwords[-1])
+    return msgspec.structs.replace(account, password=passwords[-1]) if account else None
 
 
 @reading("store.account", key=lambda _directory, service, _: service)
@@ -69,7 +69,7 @@ def _read_account(
 @reading("store.setup_script", key=lambda _, service: service)
 def setup_script(directory: Path | None, service: str, /) -> Path | None:
     """Return the file with the statements that create a service's account, if it exists."""
-    script = directory and account_file(directory, service, "setup")
+    script = account_file(directory, service, "setup") if directory else None
     return script if script and files.exists(script) else None
 
 
