@@ -1,4 +1,4 @@
-"""The extension point through which a cluster adds its objects to the map. No I/O."""
+"""The extension point through which a cluster adds its objects to the map."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol

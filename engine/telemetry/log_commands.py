@@ -38,6 +38,8 @@ STEADY_S = 60.0
 
 TOOL_MESSAGE_PREFIX = b"\0"
 """Prefix that marks a line as the tool's own error message, not a log line."""
+SEPARATE_STDERR_TOOLS = frozenset(it.program for it in LOG_TOOLS.all.values() if it.has_own_stderr)
+"""Tools whose stderr contains only their own messages. Others forward the container's stderr."""
 MAX_STDERR_BYTES = 65_536
 
 

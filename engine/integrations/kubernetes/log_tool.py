@@ -2,5 +2,6 @@
 
 from engine.platforms.log_tools import LogTool
 
-# The harmless messages name the pod and the container that kubectl has selected.
-LOG_TOOL = LogTool("kubectl", has_own_stderr=True, harmless_prefixes=(b"Found ", b"Default"))
+HARMLESS_PREFIXES = (b"Found ", b"Default")
+"""Prefixes of kubectl's messages about which pod and container it selected."""
+LOG_TOOL = LogTool("kubectl", has_own_stderr=True, harmless_prefixes=HARMLESS_PREFIXES)
