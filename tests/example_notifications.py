@@ -38,6 +38,7 @@ from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage, lines_of
+from engine.notify.pages import phone_lines
 from engine.stream.state import ScreenState, SloRow
 from engine.summary.impact import ImpactTracker
 from engine.telemetry.samples import AlertObservation, LogObservation
@@ -174,11 +175,12 @@ def unsuccessful_fix() -> NotificationMessage:
 EXAMPLES = (refused, approval_required, unknown_cause, fixed, unsuccessful_fix)
 
 
-def written() -> Iterator[str]:
-    """Yield each notification as email text, as an installed copy sends it."""
+def written(*, for_phone: bool = False) -> Iterator[str]:
+    """Yield each notification as email text or in its short form, as an installed copy sends it."""
     for scene in EXAMPLES:
         message = scene()
-        facts = [f"{it.label}: {it.words}" for it in lines_of(message, UTC)]
+        lines = phone_lines(message, UTC) if for_phone else lines_of(message, UTC)
+        facts = [f"{it.label}: {it.words}" for it in lines]
         yield "\n".join([message.headline(), *facts]).replace(COMMAND, PACKAGE)
 
 

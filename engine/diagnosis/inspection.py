@@ -146,15 +146,14 @@ def _walked(
 ) -> CheckFinding:
     if finding.check == SITE_DOWN.id:
         finding = replace(finding, site=finding.object.name)
+        if any(it.target == finding.site for it in walks):  # Its probe may have been less sure.
+            finding = replace(finding, severity=FindingSeverity.CRITICAL)
     own = [
         it
         for walk, it in zip(walks, chains, strict=True)
         if not walk.is_site and walk.target == finding.service
     ]
-    found = with_chain(finding, [*own, *chains])
-    if any(it.target == finding.site for it in walks if finding.check == SITE_DOWN.id):
-        found = with_chain(replace(found, severity=FindingSeverity.CRITICAL), chains)
-    return found
+    return with_chain(finding, [*own, *chains])
 
 
 def _down_in(walk: Walk) -> Iterator[str]:

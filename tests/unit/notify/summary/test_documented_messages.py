@@ -12,7 +12,7 @@ def test_the_messages_in_the_documentation_are_those_that_are_sent() -> None:
     documented = re.findall(r"^(\[shop #.*?)\n```", DOCS.read_text(), re.MULTILINE | re.DOTALL)
 
     assert documented
-    assert set(documented) <= set(written())
+    assert set(documented) <= set(written(for_phone=True))
 
 
 def test_the_example_messages_keep_their_wording() -> None:
