@@ -14,6 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextvars import copy_context
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast, get_type_hints
 
@@ -160,7 +161,10 @@ class _WorkerProcess:
         names = (f"{it.__module__}:{it.__name__}" for it in functions)
         argv = [sys.executable, "-I", "-S", "-B", "-c", _START, *map(str, paths), *names]
         started = Future["subprocess.Popen[bytes]"]()
-        threading.Thread(target=_own, args=(argv, started), name="worker", daemon=True).start()
+        arguments = (_own, argv, started)
+        threading.Thread(
+            target=copy_context().run, args=arguments, name="worker", daemon=True
+        ).start()
         self._child, self._parent_pid = started.result(), os.getpid()
         self.pid = self._child.pid
         self._input = cast("IO[bytes]", self._child.stdin)

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import msgspec
 import platformdirs
+from msgspec.structs import replace
 
 from engine.cli import CommandError
 from engine.core.io.files import replace_file
@@ -138,13 +139,11 @@ def run(args: argparse.Namespace) -> int:
     for start in range(MAX_STARTS):
         tried = [*results.without_effect, *(it.attempt.fault.label for it in results.faults)]
         out = directory / f"start-{start + 1}"
-        mode = "live" if args.live else f"record:{out}" if recordings else "inspect"
+        mode = "live" if args.live else "record" if recordings else "inspect"
         arguments = [mode, str(args.seed), str(args.count - len(results.faults)), *tried]
         with closing(_play(fleet, out, arguments)) as messages:
             for message in messages:
-                _record(results, message, fleet)
-                if recordings:
-                    _keep_recording(message, recordings)
+                _record(results, _without_recording(message, recordings), fleet)
                 replace_file(
                     path, msgspec.json.format(msgspec.json.encode(results)).decode() + "\n"
                 )
@@ -189,17 +188,19 @@ def _record(results: Results, message: Baseline | Attempt, fleet: Fleet) -> None
             print(f"FALSE ALARM on the healthy fleet: {alarm}", flush=True)
 
 
-def _keep_recording(message: Baseline | Attempt, directory: Path) -> None:
-    """Copy the recording of an inspection to a file that is named after its fault."""
-    if message.inspection and Path(source := message.inspection.recording).is_file():
-        label = message.fault.label if isinstance(message, Attempt) else "healthy"
-        name = "-".join(re.findall(r"[a-z\d]+", label.lower()))[:100]
-        copy_recording(Path(source), directory / f"{name}.json.xz")
+def _without_recording(message: Baseline | Attempt, directory: Path | None) -> Baseline | Attempt:
+    """Move the recording of an inspection to a file that is named after its fault."""
+    if not (directory and message.inspection and message.inspection.recording):
+        return message
+    label = message.fault.label if isinstance(message, Attempt) else "healthy"
+    name = "-".join(re.findall(r"[a-z\d]+", label.lower()))[:100]
+    store_recording(message.inspection.recording, directory / f"{name}.json.xz")
+    return replace(message, inspection=replace(message.inspection, recording=b""))
 
 
-def copy_recording(source: Path, destination: Path) -> None:
-    """Copy the recording of a fleet without the directories of the machine on which that fleet ran."""
-    content = lzma.decompress(source.read_bytes())
+def store_recording(recording: bytes, destination: Path) -> None:
+    """Store the recording of a fleet without the directories of the machine on which that fleet ran."""
+    content = lzma.decompress(recording)
     own = {
         Path(sys.prefix).resolve(): "/opt/python",
         CHECKOUT: "/opt/checkout",

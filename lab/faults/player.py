@@ -1,13 +1,14 @@
 """The process that runs on a fleet's server: it learns the fleet, injects faults and inspects.
 
 Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect``,
-``record:DIR`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
-line for each result. In the second mode, each inspection leaves a recording in that directory.
+``record`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
+line for each result. In the second mode, each inspection has its recording.
 """
 
 import asyncio
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Collection, Generator, Iterator
 from contextlib import ExitStack, contextmanager
@@ -49,8 +50,8 @@ class FleetUnhealthy(Exception):
 class Player:
     """Runs generated faults on the fleet in which this process runs."""
 
-    def __init__(self, fleet: Fleet, server: Server, recordings: Path | None = None) -> None:
-        self._recordings = recordings
+    def __init__(self, fleet: Fleet, server: Server, *, records: bool = False) -> None:
+        self._records = records
         self._fleet = fleet
         self._server = server
         self._units: list[str] = []
@@ -67,7 +68,7 @@ class Player:
             FleetUnhealthy: the fleet did not start or did not recover.
         """
         self._require_healthy("after the start")
-        _emit(Baseline(healthy := _inspect(self._recordings)))
+        _emit(Baseline(healthy := inspect(records=self._records)))
         self._old_repairs = printed_repairs(healthy)
         self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
@@ -82,7 +83,7 @@ class Player:
                     attempt = self._attempt(fault, usage, is_live=is_live)
                     _emit(attempt)
                 count -= attempt.counts
-        _emit(Baseline(_inspect(self._recordings)))
+        _emit(Baseline(inspect(records=self._records)))
 
     def _screened(self, faults: Iterator[Fault], usage: Usage) -> Iterator[Fault]:
         """Yield the faults that fail a visit, because a start of the product takes much longer."""
@@ -172,7 +173,7 @@ class Player:
         if not attempt.failed_visits:
             return attempt
         down = {*attempt.down_units, *self._crashed()}
-        inspection = _inspect(self._recordings)
+        inspection = inspect(records=self._records)
         attempt = replace(attempt, down_units=tuple(sorted(down | self._crashed())))
         # Only a visit that has already failed may fail by the short timeout.
         failed = self._visit(RECHECK_TIMEOUT_S)
@@ -228,10 +229,19 @@ class Player:
         return asyncio.run(visit_all())
 
 
-def _inspect(recordings: Path | None) -> Inspection:
-    file = str(recordings / f"inspection-{time.time_ns()}.json.xz") if recordings else ""
-    command = [sys.executable, str(CHECKOUT / "main.py"), "inspect", "--json"]
-    command += ("--record", file) if file else ()
+def inspect(*, records: bool) -> Inspection:
+    """Run ``inspect --json`` on this server, with ``--record`` if ``records`` is set."""
+    if not records:
+        return _inspect()
+    # The fleet's own directories must not show a changed file.
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        file = Path(directory, "recording")
+        found = _inspect("--record", str(file))
+        return replace(found, recording=file.read_bytes() if file.exists() else b"")
+
+
+def _inspect(*options: str) -> Inspection:
+    command = (sys.executable, str(CHECKOUT / "main.py"), "inspect", "--json", *options)
     started = time.monotonic()
     try:
         done = subprocess.run(
@@ -263,8 +273,7 @@ def main() -> None:
     try:
         server = Server()
         name, mode, seed, count, *tried = sys.argv[1:]
-        recordings = Path(mode.removeprefix("record:")) if mode.startswith("record:") else None
-        Player(load_fleet(name), server, recordings).play(
+        Player(load_fleet(name), server, records=mode == "record").play(
             int(seed), int(count), tried, is_live=mode == "live"
         )
     except* (NotInFleet, FleetUnhealthy, HarnessError) as errors:

@@ -36,8 +36,8 @@ class Inspection(msgspec.Struct, frozen=True):
     output: dict[str, Any]
     """Empty if the command printed no JSON object."""
     stderr: str = ""
-    recording: str = ""
-    """The file that ``inspect --record`` has written."""
+    recording: bytes = b""
+    """The content of the file that ``inspect --record`` has written."""
 
 
 class Baseline(msgspec.Struct, frozen=True, tag=True):
