@@ -15,12 +15,13 @@ class PostgresChecks(SqlChecks):
     anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
     checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, replication.SLOT, counters.WRAPAROUND)
     connection_metrics = ("pg_stat_database_numbackends", "pg_stat_activity_count")
+    transaction_metric = "pg_stat_activity_max_tx_duration"
     read_only_setting = "default_transaction_read_only"
 
     def signals(self) -> dict[str, str]:
         """Return the signals of all servers."""
         by, by_slot = self.server_labels(), self.server_labels("slot_name")
-        age = "pg_stat_activity_max_tx_duration"
+        age = self.transaction_metric
         retained = self._last(
             by_slot, "pg_replication_slots_pg_wal_lsn_diff", "pg_replication_slots_pg_xlog_location_diff"
         )  # fmt: skip

@@ -50,6 +50,8 @@ class StoreChecks(ExporterChecks):
     client: ClassVar[str]
     """The program with which an administrator queries the store."""
     connection_metrics: ClassVar[tuple[str, ...]]
+    transaction_metric: ClassVar[str] = ""
+    """The metric with the age of the oldest transaction in seconds, if the exporter has one."""
 
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)
