@@ -22,7 +22,7 @@ from engine.host.values import (
 )
 
 MAX_ANSWERS = 200_000
-MAX_GAPS = 200
+MAX_GAPS, MAX_GAP_CHARS = 200, 2_000
 
 
 class StoredAnswer(msgspec.Struct, frozen=True, array_like=True):
@@ -130,7 +130,7 @@ class ReplayingHost(_VirtualTime):
         if (key := _key(name, subject)) not in self._answers:
             key = _key(name, self._redact(subject))
         if (by_strand := self._answers.get(key)) is None:
-            self.add_gap(f"no answer to {key[:300]}")
+            self.add_gap(f"no answer to {key[:MAX_GAP_CHARS]}")
             return Answer(error=missing_answer())
         answers = by_strand.get(strand) or next(iter(by_strand.values()))
         with self._lock:
@@ -144,7 +144,9 @@ class ReplayingHost(_VirtualTime):
                 return Answer(error=error_from_json(stored.error, classes))
             return Answer(from_json(stored.value, classes))
         except Exception as error:
-            self.add_gap(f"the answer to {key[:300]} is invalid ({type(error).__name__}: {error})")
+            self.add_gap(
+                f"the answer to {key[:MAX_GAP_CHARS]} is invalid ({type(error).__name__}: {error})"
+            )
             return Answer(error=missing_answer())
 
     def note(self, question: Question, answer: Answer) -> None:

@@ -48,6 +48,9 @@ _MAILBOX = re.compile(
     r"(?<![\w.+%:-])[\w.+%-]{1,64}(?=@[\w-]+(?:\.[\w-]+)*\.[a-z]{2,}\b)(?!@\S*\.s(?:ervice|ocket))"
 )
 _HASHED = re.compile(r"\$(?:\d\w?|apr1|y|argon2\w*)\$[\w$./,=+-]{16,}")
+_FILES, _LOGS = ("file.", "config."), ("log.", "held_file.", "discovery.written_file")
+"""The starts of the names of the readings that return any file, and of those that return a log."""
+_PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 _FREE_TEXT_FIELDS = frozenset({"MESSAGE", "log", "msg", "message"})
 _STAND_INS = int(ipaddress.ip_address("11.0.0.1")), int(ipaddress.ip_address("2003::1"))
 """The first addresses that replace those of visitors. They must be public, as the real ones are."""
@@ -84,8 +87,11 @@ class HostRedactor:
         if _is_kernel_table(it):
             return it
         path = str(_first(it.subject))
-        is_secret = it.reading.startswith("file.") and is_secret_file(path)
-        value = _edited(it.value, self._text, _without_values if is_secret else None)
+        is_secret = it.reading.startswith(_FILES) and is_secret_file(
+            path.removesuffix("/etc/passwd")
+        )
+        edit = self._log if it.reading.startswith(_LOGS) else self._text
+        value = _edited(it.value, edit, _without_values if is_secret else None)
         return replace(
             it, subject=self.subject(it.subject), value=value, error=self.subject(it.error)
         )
@@ -105,6 +111,9 @@ class HostRedactor:
         if (key := (text, name in _FREE_TEXT_FIELDS)) not in self._texts:
             self._texts[key] = self._document(*key)
         return self._texts[key]
+
+    def _log(self, text: str, _name: str = "") -> str:
+        return self._text(text, "log")
 
     def _document(self, text: str, is_log: bool) -> str:
         if (edited := _edited_json(text, self._text)) is not None:
@@ -187,11 +196,15 @@ def _is_setting(line: str) -> bool:
 
 
 def _suspect(line: str) -> str:
-    """Return "" for a setting that only lists names, such as ``After=ask-password.service``."""
+    """Return "" for a sentence, and for a list of names such as ``After=ask-password.service``."""
     name, has_value, value = line.partition("=")
     is_directory = name in ("PWD", "OLDPWD") and value.startswith("/")
     is_list = has_value and name.isalpha() and not re.search(r"=|://", value)
-    return "" if is_directory or (is_list and announces_identifier(name)) else line
+    return (
+        ""
+        if is_directory or _PROSE.fullmatch(line[:500]) or (is_list and announces_identifier(name))
+        else line
+    )
 
 
 def _is_secret_field(name: str) -> bool:

@@ -201,13 +201,10 @@ def _without_recording(message: Baseline | Attempt, directory: Path | None) -> B
 def store_recording(recording: bytes, destination: Path) -> None:
     """Store the recording of a fleet without the directories of the machine on which that fleet ran."""
     content = lzma.decompress(recording)
-    own = {
-        Path(sys.prefix).resolve(): "/opt/python",
-        CHECKOUT: "/opt/checkout",
-        _cache(): "/opt/fleets",
-    }
-    for path, neutral in own.items():
-        content = content.replace(bytes(path), neutral.encode())
+    own = {Path(sys.prefix).resolve(): b"p", CHECKOUT: b"c", _cache(): b"f"}
+    for path, letter in own.items():
+        # The observers choose among mounts by the length of their paths.
+        content = content.replace(bytes(path), b"/opt/".ljust(len(bytes(path)), letter))
     content = re.sub(rb"/runs/\d{8}-", b"/run-", content)
     replace_file(destination, lzma.compress(content), mode=0o600)
 

@@ -254,9 +254,7 @@ def _inspect(*options: str) -> Inspection:
         output = msgspec.json.decode(done.stdout, type=dict[str, Any])
     except msgspec.DecodeError:
         output = {}
-    return Inspection(
-        done.returncode, duration_s, output, done.stderr.decode(errors="replace"), file
-    )
+    return Inspection(done.returncode, duration_s, output, done.stderr.decode(errors="replace"))
 
 
 def _emit(message: Baseline | Attempt) -> None:
