@@ -25,6 +25,7 @@ __all__ = [
     "StartupSettings",
     "StoreNames",
     "kind_of",
+    "known_stores",
     "may_hold_queues",
     "one_line",
     "pluralize",
@@ -388,13 +389,16 @@ def may_hold_queues(name: str, kind: str) -> bool:
     return any(it.has_queues for it in stores) if stores else kind == "http"
 
 
+def known_stores() -> tuple[StoreNames, ...]:
+    """Return the names of all stores, with or without an integration."""
+    return (*STORE_NAMES.all.values(), *_OTHER_STORES)
+
+
 def _stores_named(program: str) -> list[StoreNames]:
     words = set(re.split(r"[^a-z]+", program.lower()))
     if "exporter" in words:  # An exporter is named after its store, but serves HTTP.
         return []
-    return [
-        it for it in (*STORE_NAMES.all.values(), *_OTHER_STORES) if words.intersection(it.words)
-    ]
+    return [it for it in known_stores() if words.intersection(it.words)]
 
 
 def one_line(text: str) -> str:
