@@ -48,7 +48,10 @@ _MAILBOX = re.compile(
     r"(?<![\w.+%:-])[\w.+%-]{1,64}(?=@[\w-]+(?:\.[\w-]+)*\.[a-z]{2,}\b)(?!@\S*\.s(?:ervice|ocket))"
 )
 _HASHED = re.compile(r"\$(?:\d\w?|apr1|y|argon2\w*)\$[\w$./,=+-]{16,}")
-_FILES, _LOGS = ("file.", "config."), ("log.", "held_file.", "discovery.written_file")
+_FILES, _LOGS = (
+    ("file.", "config."),
+    ("log.", "held_file.", "discovery.written_file", "file.service_end"),
+)
 """The starts of the names of the readings that return any file, and of those that return a log."""
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 _FREE_TEXT_FIELDS = frozenset({"MESSAGE", "log", "msg", "message"})
