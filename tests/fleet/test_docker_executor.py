@@ -10,6 +10,7 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.integrations.docker import api, client
 from engine.integrations.docker.read import list_containers
 from engine.integrations.docker.state import PS_FORMAT
 from engine.platforms import tools
@@ -222,3 +223,14 @@ async def test_states_and_events_come_from_the_socket_without_a_process(
 
     state = (await group.look("web"))["web"]
     assert (state.alive, state.on_purpose) == (False, True)
+
+
+@pytest.mark.usefixtures("harness")
+async def test_a_daemon_without_a_local_socket_is_reached_through_the_tool(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    by_socket = await read_service_state(Docker("web"))
+    monkeypatch.setattr(client, "local_socket", lambda: asyncio.sleep(0, ""))
+
+    assert await read_service_state(Docker("web")) == by_socket
+    assert "No such container" in (await api.post("/containers/none/update", {})).message

@@ -19,7 +19,7 @@ class Copy:
     """A copy of the program with that directory, and a stub ``herd`` that prints preset output."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.herd = folder, folder / "engine/platforms/herd"
+        self.folder, self.herd = folder, folder / "engine/integrations/herd"
         # The copy includes the compiled bytecode.
         shutil.copytree(ROOT / "engine", folder / "engine")
         shutil.copy(ROOT / "main.py", folder)

@@ -7,7 +7,7 @@ import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.docker.change import restart_timeout_s
-from engine.integrations.docker.read import ContainerReader, source
+from engine.integrations.docker.read import WATCH, ContainerReader
 from engine.integrations.docker.state import (
     RELEASE,
     ContainerExit,
@@ -202,9 +202,8 @@ async def test_the_error_for_an_unresponsive_docker_suggests_starting_it(
 
 
 def test_the_events_command_uses_no_version_specific_fields() -> None:
-    _, watch = source(Docker("web"))
-    assert "--format" not in watch
-    assert {"event=die", "event=died"} <= set(watch)
+    assert "--format" not in WATCH
+    assert {"event=die", "event=died"} <= set(WATCH)
 
 
 def test_containers_are_found_by_name_or_by_service() -> None:

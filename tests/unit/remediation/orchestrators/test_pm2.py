@@ -26,6 +26,7 @@ from engine.platforms.accounts import user_name
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.server.discovery.host_definitions import is_undefined, read_definition
+from tests.replayed import record, replayed
 
 USER = user_name(os.geteuid())
 
@@ -178,3 +179,14 @@ async def test_a_restart_stays_in_its_namespace(pm2):
     after = await ApplicationReader().look(bindings)
     assert after["blue"].pid not in (0, before["blue"].pid)
     assert (after["green"].alive, after["green"].on_purpose) == (False, True)
+
+
+def test_the_saved_applications_are_replayed_without_their_variables(tmp_path):
+    (tmp_path / "dump.pm2").write_text('[{"name": "api", "status": "online", "KEY": "hunter2"}]')
+
+    def discover():
+        found = asyncio.run(find_applications(USER, str(tmp_path))).services
+        return [(it.name, it.state) for it in found]
+
+    assert replayed(discover) == [("api", "down (PM2 is not running)")]
+    assert "hunter2" not in repr(record(discover)[1])

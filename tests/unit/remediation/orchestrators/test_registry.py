@@ -2,11 +2,11 @@
 
 import inspect
 from importlib import import_module
-from pathlib import Path
 from typing import get_args
 
 import pytest
 
+from engine.core.integrations import Role, integrations, integrations_with
 from engine.platforms import registry
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.registry import ORCHESTRATORS, PARTS
@@ -24,11 +24,9 @@ def test_each_orchestrator_has_a_binding_and_a_registry_entry() -> None:
 
 
 def test_no_orchestrator_directory_lacks_a_module() -> None:
-    folders = [it.parent for it in Path(registry.__file__).parent.glob("*/__init__.py")]
-    needed = [it / f"{part}.py" for it in folders if it.name != "command" for part in PARTS]
+    platforms = {name for name, it in integrations().items() if it.role is Role.PLATFORM}
 
-    assert needed
-    assert [f"{it.parent.name}/{it.name}" for it in needed if not it.exists()] == []
+    assert platforms - {"command"} == set(integrations_with(*PARTS))
 
 
 def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
@@ -38,9 +36,13 @@ def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
     # One process follows the journals of all systemd units.
     has_log = kind.keeps_log and _folder(kind) != "systemd"
     return {
-        "find": ["questions"],
+        "find": ["questions", *(["remote_host"] if kind.may_be_far else [])],
         "read": ["look" if is_alone else "source"],
-        "change": ["change", *(["replicas", "scale"] if grows else [])],
+        "change": [
+            "change",
+            *(["replicas", "scale"] if grows else []),
+            *(["activate"] if kind.definition_noun else []),
+        ],
         "rights": ["rights"],
         "logs": ["follow"] if has_log else [],
     }
@@ -59,11 +61,13 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
     }
     for part, functions in _parts(kind).items():
         for function in functions:
-            module = import_module(f"engine.platforms.{_folder(kind)}.{part}")
+            module = import_module(f"engine.integrations.{_folder(kind)}.{part}")
             has = inspect.signature(getattr(module, function))
             wanted = inspect.signature(getattr(protocols[part], function))
             # Further parameters must be optional, because the registry does not pass them.
-            passed = list(wanted.parameters)[1:]
-            assert len(has.bind(*passed).arguments) == len(passed), (part, function)
+            required = [it for it in list(wanted.parameters.values())[1:] if it.default is not ...]
+            named = {it.name: it for it in required if it.kind is it.KEYWORD_ONLY}
+            bound = has.bind(*required[: len(required) - len(named)], **named)
+            assert len(bound.arguments) == len(required), (part, function)
             is_awaited = inspect.iscoroutinefunction(getattr(protocols[part], function))
             assert inspect.iscoroutinefunction(getattr(module, function)) == is_awaited

@@ -1,9 +1,9 @@
 """Restarts of herd services."""
 
 from engine.core.types import Action, RestartService
+from engine.integrations.herd.binding import Herd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
-from engine.platforms.herd.binding import Herd
 
 __all__ = ["change"]
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from engine.platforms.herd.binding import Herd
+from engine.integrations.herd.binding import Herd
 
 __all__ = ["follow"]
 

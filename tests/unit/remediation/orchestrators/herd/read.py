@@ -3,8 +3,8 @@
 import json
 import shlex
 
+from engine.integrations.herd.binding import Herd
 from engine.platforms import tools
-from engine.platforms.herd.binding import Herd
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 __all__ = ["look"]

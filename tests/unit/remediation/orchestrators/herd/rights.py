@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from engine.platforms.herd.binding import Herd
+from engine.integrations.herd.binding import Herd
 from engine.platforms.permission import RequiredPermission
 
 __all__ = ["rights"]
