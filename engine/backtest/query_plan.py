@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels
-from engine.telemetry.promql.exporters.stores import PostgresChecks
+from engine.telemetry.promql.exporters.stores import STORE_EXPORTERS
 from engine.telemetry.promql.naming import ServiceNamer, first_value
 from engine.telemetry.promql.reading import ServerReading
 from engine.telemetry.promql.series import SeriesQuery, Subject
@@ -163,13 +163,14 @@ def plan_backtest(reading: ServerReading, span: TimeChunk, sample_s: float) -> Q
 
 
 def _transaction_queries(reading: ServerReading) -> Iterator[SeriesQuery]:
-    name = "pg_stat_activity_max_tx_duration"
-    if PostgresChecks in reading.exporters and name in reading.inventory.names:
-        checks = PostgresChecks(reading.fleet)
-        promql = f"max by {checks.server_labels()} (last_over_time({name}{WINDOW}))"
-        yield SeriesQuery(
-            TRANSACTION_AGE, promql, checks.anchors[0], Subject.STORE, keys=(checks.type,)
-        )
+    for exporter in STORE_EXPORTERS.all.values():
+        name = exporter.transaction_metric
+        if exporter in reading.exporters and name in reading.inventory.names:
+            checks = exporter(reading.fleet)
+            promql = f"max by {checks.server_labels()} (last_over_time({name}{WINDOW}))"
+            yield SeriesQuery(
+                TRANSACTION_AGE, promql, checks.anchors[0], Subject.STORE, keys=(checks.type,)
+            )
 
 
 def _named_alert(row: Labels, namer: ServiceNamer, label: str) -> dict[str, str]:

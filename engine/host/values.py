@@ -28,7 +28,7 @@ from engine.host.readings import Reading
 Classes = Mapping[str, type]
 
 _RECORDS: Mapping[str, Any] = {
-    "stat": os.stat_result,
+    "status": os.stat_result,
     "statvfs": os.statvfs_result,
     "uname": os.uname_result,
     "passwd": pwd.struct_passwd,

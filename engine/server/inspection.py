@@ -49,7 +49,6 @@ from engine.server.walks.walked_services import described, log_command, walk_inp
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import SystemMap
-from engine.topology.proxy.programs import UNSUPPORTED_SERVERS
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
 
@@ -304,8 +303,7 @@ def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget
 
 def _is_server(program: str) -> bool:
     """Check for a program that is inspected even if no orchestrator manages it."""
-    roles = (Role.PROXY, Role.STORE)
-    return program in UNSUPPORTED_SERVERS or any(integration_of(program, it) for it in roles)
+    return any(integration_of(program, it) for it in (Role.PROXY, Role.STORE))
 
 
 def _failed_services(

@@ -11,6 +11,7 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
+from engine.checks.datastores.replication import PRIMARY_LOST
 from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity, with_texts
 from engine.checks.registry import CHECKS
 from engine.checks.sites.catalogue import SITE_DOWN
@@ -27,7 +28,6 @@ from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
 from engine.core.types import Digest, Finding, SourceKind
-from engine.integrations.postgres.standby import PRIMARY_LOST
 from engine.stream.changes import UNHEALTHY_CHECK
 from engine.stream.findings import DEGRADED_CHECK, REPEATED_CRASH_CHECK, FindingObject, ShownFinding
 from engine.stream.state import WarningRow

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from engine.checks.traffic.read.processes import process_tree, web_server_of
-from engine.core.integrations import ExtensionPoint, import_part, integration_of, integrations
+from engine.core.integrations import ExtensionPoint, integration_of, integrations
 from engine.core.types import GenericAction
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
@@ -13,8 +13,6 @@ from engine.remediation.actions.handler import ActionHandler
 ProcessesOf = Callable[[str], Sequence[int]]
 """Returns the main processes of a service."""
 DRAINS = ExtensionPoint[Callable[[ProcessesOf], ActionHandler[GenericAction]]]("drain")
-DrainInstanceHandler = import_part("haproxy", "drain").DrainInstanceHandler
-"""A released name."""
 
 
 class BalancerDrainHandler(ActionHandler[GenericAction]):

@@ -18,7 +18,6 @@ from engine.core.types import (
     StartService,
     StopQuery,
 )
-from engine.integrations.haproxy.runtime import admin_socket
 from engine.platforms.restorer import RESTORERS
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.databases import (
@@ -26,7 +25,7 @@ from engine.remediation.actions.databases import (
     Databases,
     StopQueryHandler,
 )
-from engine.remediation.actions.drain_instance import DrainInstanceHandler
+from engine.remediation.actions.drain_instance import BalancerDrainHandler
 from engine.remediation.actions.replicas import (
     DrainReplicaHandler,
     ReplicaFinder,
@@ -98,8 +97,8 @@ def action_handlers(machine: MachineAccess) -> Handlers:
     restarts = ActionLog(machine.paths.actuator / "replica-restarts.jsonl", machine.clock)
     handlers[RestartReplica] = RestartReplicaHandler(finder, restarts)
     handlers[DrainReplica] = DrainReplicaHandler(finder)
-    handlers[DRAIN_INSTANCE] = DrainInstanceHandler(
-        lambda proxy: admin_socket([pid for _, pid in machine.reader.processes_of(proxy)])
+    handlers[DRAIN_INSTANCE] = BalancerDrainHandler(
+        lambda proxy: [pid for _, pid in machine.reader.processes_of(proxy)]
     )
     databases = Databases(lambda: checks.collectors if checks else (), machine.clock)
     handlers[StopQuery] = StopQueryHandler(databases)

@@ -20,7 +20,7 @@ from engine.telemetry.promql.exporters.containers import (
 )
 from engine.telemetry.promql.exporters.hosts import NodeChecks, VolumeChecks
 from engine.telemetry.promql.exporters.probes import TARGET, ProbeChecks, probe_target
-from engine.telemetry.promql.exporters.stores import MysqlChecks, PostgresChecks, RedisChecks
+from engine.telemetry.promql.exporters.stores import STORE_EXPORTERS
 from engine.telemetry.promql.families import RequestFamily, Viewpoint
 from engine.telemetry.promql.inventory import (
     Inventory,
@@ -48,7 +48,7 @@ MAX_INSPECTED_METRICS = 200
 MAX_OTHER_QUERIES = 20
 DEFAULT_INTERVAL_S = 60.0
 STARTS = ("process_start_time_seconds", "container_start_time_seconds")
-STORES = (PostgresChecks, MysqlChecks, RedisChecks)
+STORES = tuple(STORE_EXPORTERS.all.values())
 EXPORTERS: tuple[type[ExporterChecks], ...] = (
     NodeChecks, VolumeChecks, ContainerChecks, *STORES, ProbeChecks,
 )  # fmt: skip

@@ -191,10 +191,3 @@ def nonzero(promql: str) -> str:
 
 
 STORE_EXPORTERS = ExtensionPoint[type[StoreChecks]]("store_exporter")
-
-
-def __getattr__(name: str) -> type[StoreChecks]:
-    """Return the class of an integration under the name that it had in this module."""
-    if name.endswith("Checks") and (found := STORE_EXPORTERS.of(name[:-6].lower())):
-        return found
-    raise AttributeError(name)
