@@ -7,12 +7,12 @@ import shutil
 import stat
 from contextlib import suppress
 from itertools import islice
-from pathlib import Path
+from pathlib import PurePath
 from typing import NamedTuple
 
 from engine.host.readings import reading
 
-AnyPath = str | Path
+AnyPath = str | PurePath
 MAX_BYTES = 1 << 20
 MAX_ENTRIES = 4_096
 _BLOCK_BYTES = 1 << 16

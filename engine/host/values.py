@@ -92,7 +92,7 @@ def _tagged(value: Any) -> dict[str, Any]:  # noqa: ANN401 - Any plain data.
 def from_json(stored: Any, classes: Classes) -> Any:  # noqa: ANN401 - Any plain data.
     """Return the value that ``to_json`` has stored. A damaged one raises any ``Exception``."""
     if isinstance(stored, list):
-        return [from_json(it, classes) for it in cast("list[Any]", stored)]
+        return [from_json(it, classes) for it in cast("list[object]", stored)]
     if not isinstance(stored, dict):
         return stored
     ((tag, content),) = cast("dict[str, Any]", stored).items()

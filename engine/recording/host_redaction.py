@@ -221,7 +221,7 @@ def _edited(stored: Any, edit: Edit, edit_bytes: Edit | None = None, name: str =
     if isinstance(stored, str):
         return edit(stored, name)
     if isinstance(stored, list):
-        return [_edited(it, edit, edit_bytes) for it in cast("list[Any]", stored)]
+        return [_edited(it, edit, edit_bytes) for it in cast("list[object]", stored)]
     if not isinstance(stored, dict):
         return stored
     result: dict[str, Any] = {}

@@ -119,7 +119,7 @@ def _facts(found: Inspection) -> Iterator[str]:
         yield f"walk {walk.target}: {walk.state}"
         if cause := walk.cause:
             strength = "confirmed" if cause.is_confirmed else "suspected"
-            subject = f"{cause.object.kind} {cause.object.name}" if cause.object else "no object"
+            subject = f"{cause.object.kind} {cause.object.name}"
             yield f"walk {walk.target}: {strength} {cause.check}, {subject}"
 
 

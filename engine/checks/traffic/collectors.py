@@ -50,7 +50,6 @@ from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_
 from engine.checks.traffic.visited_pages import VisitedPage, VisitedPages
 from engine.host import kernel
 from engine.topology.model import SystemMap
-from engine.topology.proxy.programs import proxy_names
 
 MAX_LINES_PER_RUN = 10_000
 """Lines parsed in one run, shared among the logs that have more than their share."""
@@ -73,13 +72,6 @@ BLOCK_KEPT_MS = 5_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
-
-HOW_TO_ENABLE = {
-    name: it.how_to_enable
-    for name in sorted(proxy_names(has_parser=True))
-    if (it := TRAFFIC.for_program(name))
-}
-"""By process name."""
 
 
 class TrafficInputs(msgspec.Struct, frozen=True):

@@ -31,9 +31,9 @@ class DockerWalk(WalkPlatform):
     def describe(cls, service: WalkedService, resource: Mapping[str, str]) -> WalkedService:
         match resource:
             case {"type": "compose", "project": project, "service": name}:
-                command = ("docker", "compose", "-p", project, "logs", "--tail=50", name)
+                command = ["docker", "compose", "-p", project, "logs", "--tail=50", name]
             case {"type": "docker", "container": name}:
-                command = ("docker", "logs", "--tail=50", name)
+                command = ["docker", "logs", "--tail=50", name]
                 service = replace(service, containers=service.containers or (name,))
             case _:
                 return service

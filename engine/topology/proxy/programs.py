@@ -1,11 +1,10 @@
 """Where each proxy looks for its configuration, and the parser for it. No I/O."""
 
 import posixpath
-import re
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from engine.core.integrations import ExtensionPoint, Role, integrations, integrations_with
+from engine.core.integrations import ExtensionPoint
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.model import ProxyConfig
 
@@ -65,18 +64,3 @@ def program_named(name: str) -> ProxyProgram | None:
         return None
     defaults = found.program_defaults.get(posixpath.basename(name))
     return found._replace(defaults=defaults) if defaults else found
-
-
-def proxy_names(*, has_parser: bool) -> frozenset[str]:
-    """Return the process names of the web servers whose configuration has a parser, or has none."""
-    parsed = integrations_with("proxy")
-    return frozenset(
-        name
-        for key, it in integrations().items()
-        if it.role is Role.PROXY and (key in parsed) is has_parser
-        for name in it.programs.split("|")
-        if re.fullmatch(r"[\w-]+", name)
-    )
-
-
-UNSUPPORTED_SERVERS = proxy_names(has_parser=False)

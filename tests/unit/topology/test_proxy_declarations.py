@@ -1,5 +1,6 @@
 """Every part of the product recognises a proxy by the same names, which its integration declares."""
 
+import re
 import shutil
 import signal
 import subprocess
@@ -8,15 +9,27 @@ import pytest
 
 from engine.changes.host.servers import SERVERS, check_arguments, server_of
 from engine.checks.traffic.blocking import address_rule, agent_rule
-from engine.checks.traffic.collectors import HOW_TO_ENABLE
 from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.read.processes import web_server_of
-from engine.core.integrations import Role, integration_of, integrations
+from engine.core.integrations import Role, integration_of, integrations, integrations_with
 from engine.integrations.docker.validators import validation_command
 from engine.integrations.systemd.selection import Package, UnitFacts, reason_to_omit
 from engine.platforms.health_checks import is_proxy
-from engine.topology.proxy.programs import PROXIES, program_named, proxy_names
+from engine.topology.proxy.programs import PROXIES, program_named
 from engine.topology.proxy.read import config_of_processes
+
+
+def proxy_names(*, has_parser: bool) -> frozenset[str]:
+    """Return the process names of the web servers whose configuration has a parser, or has none."""
+    parsed = integrations_with("proxy")
+    return frozenset(
+        name
+        for key, it in integrations().items()
+        if it.role is Role.PROXY and (key in parsed) is has_parser
+        for name in it.programs.split("|")
+        if re.fullmatch(r"[\w-]+", name)
+    )
+
 
 PARSED, UNPARSED = (sorted(proxy_names(has_parser=it)) for it in (True, False))
 
@@ -54,7 +67,7 @@ def test_the_map_the_logs_and_the_change_log_recognise_the_same_process(name, st
     assert program_named(name).parse is PROXIES.of(key).parse
     assert config_of_processes([pid]).unsupported_program == ""
     assert web_server_of([pid]) == name
-    assert HOW_TO_ENABLE[name]
+    assert TRAFFIC.of(key).how_to_enable
     assert server_of(name) is SERVERS.of(key)
     has_rules = TRAFFIC.of(key).block_rules is not None
     assert ("192.0.2.7" in address_rule(name, "192.0.2.7", is_forwarded=False)) is has_rules
