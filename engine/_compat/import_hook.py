@@ -68,7 +68,7 @@ def _moved_from(module: ModuleType, released: str) -> tuple[str, str] | None:
     """Return the defining module and the current name of what has left ``module``."""
     if released.startswith("_"):
         return None
-    renamed = (new for home, new in renamed_names().get(released, ()) if home == module.__name__)
+    renamed = (new for _, new in renamed_names().get(released, ()))
     for current in (released, *renamed):
         if home := moved_names().get((module.__name__, current)):
             return home, current

@@ -20,17 +20,13 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
 from engine.incidents.git_changes import repository_error
+from engine.integrations.command.binding import CommandBinding
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.mcp.tool_results import sanitize_line
 from engine.platforms.custom_parameters import CustomParameter
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.user_commands import missing_interpreter
-from engine.remediation.resources.bindings import (
-    CommandBinding,
-    LocalBinding,
-    on_aws,
-    on_this_machine,
-)
+from engine.remediation.resources.bindings import LocalBinding, on_aws, on_this_machine
 from engine.remediation.resources.parameter_reader import read_parameter
 from engine.remediation.resources.reader import read_service_state
 from engine.remediation.user_actions import UserAction

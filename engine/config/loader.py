@@ -46,7 +46,6 @@ from engine.integrations.kubernetes.namespace_settings import (
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
 from engine.notify.settings import NotifyConfig
-from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.command_safety import objection_to
 from engine.platforms.custom_parameters import ParameterizedBinding
 from engine.recording.settings import RecordingConfig
@@ -567,7 +566,7 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
     if settings.promise is not None and settings.promise.query and not settings.prometheus:
         return "promise: a query needs a Prometheus server; add [[prometheus]]"
     for service, binding in on_this_machine(settings.resources).items():
-        commands = dict(binding.commands) if isinstance(binding, OrchestratorBinding) else {}
+        commands = dict(binding.commands)
         for dial in binding.dial:
             commands |= {
                 f"parameter {dial.title}: {it}": argv for it, argv in dial.commands.items()

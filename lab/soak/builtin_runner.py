@@ -13,8 +13,9 @@ from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.integrations.supervisord import change as supervisord
+from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.observed_state import StateUnavailableError
-from engine.remediation.resources.bindings import Supervisord, describe_action, on_this_machine
+from engine.remediation.resources.bindings import describe_action, on_this_machine
 from engine.server.agent.agent_replacement import MAIN
 from lab.soak import shell
 from lab.soak.observed_instance import ObservedInstance

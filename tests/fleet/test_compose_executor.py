@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import OutcomeKind, RuntimeParameterKind, ServiceName, SetParameter
-from engine.remediation.resources.bindings import Compose
+from engine.integrations.docker.binding import Compose
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,

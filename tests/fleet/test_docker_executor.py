@@ -11,11 +11,11 @@ import pytest
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.integrations.docker import api, client
+from engine.integrations.docker.binding import Docker
 from engine.integrations.docker.read import list_containers
 from engine.integrations.docker.state import PS_FORMAT
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
-from engine.remediation.resources.bindings import Docker
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from tests.fleet import replayed_discovery
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine

@@ -14,6 +14,7 @@ from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext
 from engine.core.types import InstanceId, RollBack, RuntimeParameterKind, SetParameter
 from engine.integrations.kubernetes import change
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.observer import NamespaceObserver
 from engine.integrations.kubernetes.changes.restorer import HelmRestorer
 from engine.integrations.kubernetes.read import WorkloadReader
@@ -22,7 +23,6 @@ from engine.integrations.kubernetes.versions import listed_versions
 from engine.platforms.action_context import ActionContext
 from engine.platforms.permission import ACCOUNT
 from engine.platforms.tools import ActionRefusedError
-from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.restore.differences import parts_to_restore, unrestored_names
 from engine.telemetry.log_redaction import redact_configuration
 from tests import gitops_objects as gitops

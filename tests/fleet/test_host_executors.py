@@ -28,9 +28,11 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.integrations.command.binding import CommandBinding
+from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.telemetry.adapters.local_status import fetch_status

@@ -18,6 +18,7 @@ from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, Operation, ServiceName, WorkloadsChanged
 from engine.integrations.kubernetes import object_store
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.integrations.kubernetes.read import WorkloadReader
 from engine.integrations.kubernetes.watch import api, collection
@@ -28,7 +29,6 @@ from engine.integrations.kubernetes.watch.namespace import (
 )
 from engine.integrations.kubernetes.watch.pod_logs import pod_log_opener
 from engine.platforms.observed_state import ObservedState
-from engine.remediation.resources.bindings import Kubernetes
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.actuator.executors import open_executor
 from engine.server.delivery.change_delivery import ChangeSender

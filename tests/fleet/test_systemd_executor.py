@@ -14,9 +14,9 @@ import pytest
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.integrations.systemd import read
+from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.rights import polkit_rule
 from engine.platforms.observed_state import StateUnavailableError
-from engine.remediation.resources.bindings import Systemd
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from tests.fleet import replayed_discovery
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness

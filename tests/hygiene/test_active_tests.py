@@ -25,7 +25,10 @@ EXEMPT = {
 }
 MANAGERS = "engine/integrations/"
 CLIENTS = {
-    *(f"{MANAGERS}{it}.py" for it in ("docker/api", "kubernetes/watch/api", "supervisord/client")),
+    *(
+        f"{MANAGERS}{it}.py"
+        for it in ("docker/client", "kubernetes/watch/api", "supervisord/client")
+    ),
     *(f"engine/platforms/{it}.py" for it in ("event_stream", "tool_query")),
 }
 """The service managers' clients, besides those that the contract lists."""
@@ -98,7 +101,7 @@ def test_only_the_modules_of_fixes_can_change_a_service():
     }
     assert found == {
         # These are the names of events, of a permission and of a field.
-        f"{MANAGERS}docker/read.py": ["start", "stop", "pause", "unpause"],
+        f"{MANAGERS}docker/read.py": ["stop", "start", "stop", "pause", "unpause"],
         f"{MANAGERS}kubernetes/find.py": ["patch"],
         f"{MANAGERS}supervisord/read.py": ["start"],
         # This module also passes an executor's action to its orchestrator.

@@ -8,8 +8,9 @@ from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.notify.engine_status import ActiveWarning
-from engine.remediation.resources.bindings import Binding, Kubernetes
+from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -40,7 +40,8 @@ from engine.core.types import (
 )
 from engine.incidents.views.commands import settings_command
 from engine.incidents.views.undo_commands import permissions_command, undo_command
-from engine.remediation.resources.bindings import Binding, Systemd
+from engine.integrations.systemd.binding import Systemd
+from engine.remediation.resources.bindings import Binding
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -15,15 +15,11 @@ from engine.core.types import (
     RestartService,
     RevertChange,
 )
-from engine.remediation.resources.bindings import (
-    Binding,
-    Compose,
-    Docker,
-    Kubernetes,
-    LocalBinding,
-    Supervisord,
-    Systemd,
-)
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
+from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.summary.phrases import join_with_and
 
 MAX_LISTED_STEPS = 6

@@ -1,8 +1,9 @@
 """Refusal of every action on a process that no manager owns."""
 
 from engine.core.types import Action
-from engine.integrations.process.binding import MONITORED_ONLY, UnmanagedProcess
+from engine.integrations.process.binding import UnmanagedProcess
 from engine.platforms.action_context import ActionContext
+from engine.platforms.base_binding import MONITORED_ONLY
 from engine.platforms.tools import ActionRefusedError
 
 

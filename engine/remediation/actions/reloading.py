@@ -10,10 +10,11 @@ from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.host.processes import proc_link, proc_text, process_tree
 from engine.host.users import process_user
+from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
-from engine.remediation.resources.bindings import LocalBinding, Systemd
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.restore.validation import passes_test
 
 TIMEOUT_S = 60.0

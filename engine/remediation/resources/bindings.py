@@ -4,10 +4,9 @@ import shlex
 from collections.abc import Mapping
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, Any, assert_never
+from typing import TYPE_CHECKING, assert_never
 
 from engine.core.aws import bindings as aws
-from engine.core.integrations import import_part, integrations_with
 from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
 from engine.platforms.base_binding import OrchestratorBinding, fields_of
 from engine.platforms.registry import binding_types_by_tag
@@ -34,14 +33,6 @@ else:
     # msgspec needs a union to select the class by its tag.
     LocalBinding = reduce(or_, binding_types_by_tag().values())
 Binding = aws.Binding | LocalBinding
-
-
-def __getattr__(name: str) -> Any:  # noqa: ANN401 -- a class of any integration
-    """Return a class or constant of a platform's ``binding.py``, for those who still import it from here."""
-    for folder in integrations_with("binding"):
-        if not name.startswith("_") and name in (module := import_part(folder, "binding")).__dict__:
-            return getattr(module, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def on_aws(resources: Mapping[str, Binding]) -> dict[str, aws.Binding]:

@@ -20,7 +20,8 @@ from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.net.url_passwords import mask_url_passwords
-from engine.remediation.resources.bindings import Kubernetes, on_this_machine
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.remediation.resources.bindings import on_this_machine
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import LATE_SAMPLES, LiveReading
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig

@@ -13,8 +13,9 @@ from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuato
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, EnrolledRole, ServiceName
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
-from engine.remediation.resources.bindings import Binding, Kubernetes, LocalBinding
+from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.remediation.user_actions import UserAction
 from engine.server.nodes.duplicates import DuplicateServiceDetector
 from engine.server.nodes.permits import PARTITION_AFTER_MS

@@ -30,11 +30,12 @@ from engine.core.process.release import release_running
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AgentId, AuthorId
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.journal import ActionJournal
 from engine.remediation.actuator.socket_reply import parse_reply
-from engine.remediation.resources.bindings import Kubernetes, on_this_machine
+from engine.remediation.resources.bindings import on_this_machine
 from engine.server.actuator.actuator_process import DeferredReporter, config_of, execute_requests
 from engine.server.actuator.executors import open_executor
 from engine.server.checks.machine_monitor import MachineMonitor

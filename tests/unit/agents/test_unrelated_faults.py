@@ -8,8 +8,8 @@ from engine.core.types import ServiceName
 from engine.diagnosis.scope import is_apart_from_users
 from engine.diagnosis.service_ranking import rank
 from engine.incidents.views.degraded_workloads import workload_warnings
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.notify.engine_status import ActiveWarning
-from engine.remediation.resources.bindings import Kubernetes
 from engine.symptoms.orchestrator_findings import finding_needing_operator
 from tests.unit.agents.checked_site import PROXY, WEB, WORKER, Site
 

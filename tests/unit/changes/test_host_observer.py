@@ -28,8 +28,8 @@ from engine.config.discovery.undo import with_undo
 from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
 from engine.integrations.pm2.binding import Pm2
+from engine.integrations.systemd.binding import Systemd
 from engine.platforms.discovered import DiscoveredService
-from engine.remediation.resources.bindings import Systemd
 from engine.server.changes.host_observers import host_observers
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")

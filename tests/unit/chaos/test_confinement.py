@@ -13,7 +13,7 @@ from engine.checks.collectors import machine_collectors
 from engine.checks.host.collectors import host_collectors
 from engine.config.loader import EngineSettings
 from engine.core.paths import DataPaths
-from engine.remediation.resources.bindings import Supervisord
+from engine.integrations.supervisord.binding import Supervisord
 from engine.server.changes.change_service import machine_observers
 
 SETTINGS = msgspec.convert(tomllib.loads(CONFINED), EngineSettings)

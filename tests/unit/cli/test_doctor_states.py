@@ -5,8 +5,9 @@ import pytest
 from engine.cli import doctor_settings
 from engine.cli.finding import DoctorStatus
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.observed_state import ObservedState
-from engine.remediation.resources.bindings import Kubernetes, Supervisord
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.aws.bindings import EcsService
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.remediation.resources.bindings import Supervisord
+from engine.integrations.supervisord.binding import Supervisord
 
 FLEET = """
 name = "tiny"

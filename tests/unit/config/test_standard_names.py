@@ -12,10 +12,10 @@ from engine.config.discovery.settings_text import services_text
 from engine.config.loader import binding_digests, read_policy, read_settings
 from engine.config.services import read_fleet
 from engine.core.codec import Malformed
+from engine.integrations.docker.binding import Compose
 from engine.llm.settings import read_llm_config
 from engine.notify.settings import read_notify_config
 from engine.platforms.discovered import DiscoveredService
-from engine.remediation.resources.bindings import Compose
 
 SETTINGS = """\
 name = "shop"

@@ -30,10 +30,10 @@ from engine.consensus.cluster.watched_workloads import (
 )
 from engine.core.codec import Malformed, encode
 from engine.core.types import Policy
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.candidates import candidates_in
 from engine.integrations.kubernetes.inventory import services
 from engine.platforms.discovery_options import KubeContext
-from engine.remediation.resources.bindings import Kubernetes
 
 LISTED = """
 [[service]]

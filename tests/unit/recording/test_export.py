@@ -13,10 +13,10 @@ from engine.core.aws.bindings import SsmDocument
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.replay import read_stamped
+from engine.integrations.command.binding import CommandBinding
 from engine.recording import journal
 from engine.recording.file import read_recording
 from engine.recording.redaction import has_same_plans, redacted, with_edited_texts
-from engine.remediation.resources.bindings import CommandBinding
 from engine.telemetry.records import LogRecord
 from lab.replay.player import replay
 from main import main

@@ -13,7 +13,9 @@ import pytest
 from engine.config.loader import EngineSettings
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.remediation.resources.bindings import Binding, Compose, Systemd
+from engine.integrations.docker.binding import Compose
+from engine.integrations.systemd.binding import Systemd
+from engine.remediation.resources.bindings import Binding
 from engine.server.telemetry import shared_log
 from engine.server.telemetry.log_socket import serve_log_socket
 from engine.server.telemetry.log_sources import LogSources

@@ -8,7 +8,7 @@ from engine.config.loader import EngineSettings, ProbeConfig
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
-from engine.remediation.resources.bindings import Supervisord
+from engine.integrations.supervisord.binding import Supervisord
 from lab.soak.scenarios import (
     BuiltinSoakScenario,
     CustomSoakScenario,

@@ -11,9 +11,10 @@ from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.integrations.docker.logs import docker_logs
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.logs import follow, kubectl_logs
+from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.logs import journalctl
-from engine.remediation.resources.bindings import Kubernetes, Systemd
 from engine.server.telemetry import shared_log
 from engine.server.telemetry.log_socket import serve_log_socket
 from engine.server.telemetry.log_sources import LogSources

@@ -1,8 +1,10 @@
 """What ``engine.remediation.resources.orchestrators`` offered: words that each binding now has of its own."""
 
 from engine.core.types import Action, SetParameter
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.systemd.binding import Systemd
 from engine.platforms.base_binding import OrchestratorBinding
-from engine.remediation.resources.bindings import Compose, Docker, Kubernetes, Systemd
 
 __all__ = ["Compose", "Docker", "Kubernetes", "Systemd", "command_line", "scale_line"]
 

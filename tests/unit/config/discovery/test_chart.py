@@ -17,7 +17,7 @@ from engine.config.discovery.container_files import (
     manifest_text,
 )
 from engine.config.loader import read_settings
-from engine.remediation.resources.bindings import Kubernetes
+from engine.integrations.kubernetes.binding import Kubernetes
 from tests.helm import CHART, Refused, has_helm, objects, rendered
 
 pytestmark = pytest.mark.skipif(not has_helm(), reason="Helm's renderer is missing here: make venv")

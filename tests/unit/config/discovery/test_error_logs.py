@@ -13,8 +13,9 @@ from engine.config.loader import EngineSettings, LogFile, read_settings
 from engine.core.clock import SystemClock
 from engine.core.io.service_files import read_end
 from engine.integrations.pm2.binding import Pm2
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
 from engine.platforms.discovered import DiscoveredLog, DiscoveredService
-from engine.remediation.resources.bindings import Supervisord, Systemd
 from engine.server.telemetry.log_sources import LogSources
 from engine.telemetry.logs import Tail
 from engine.telemetry.relayed_files import RelayedFile, file_relay

@@ -27,9 +27,9 @@ from engine.consensus.cluster.policy import read_rules
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.platforms.discovered import DiscoveredService
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.remediation.resources.bindings import Kubernetes
 from engine.stream.hub import Hub
 from engine.stream.wire import CommandReply, SignedCommand
 from tests.incident_states import calm

@@ -17,7 +17,8 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.incidents.views.alarms import EscalationAlarm, escalation_alarms
-from engine.remediation.resources.bindings import Kubernetes, Supervisord
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart

@@ -19,7 +19,8 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.incidents.views import Projection
-from engine.remediation.resources.bindings import CommandBinding, Supervisord
+from engine.integrations.command.binding import CommandBinding
+from engine.integrations.supervisord.binding import Supervisord
 from engine.stream.service_status import with_service_status
 from engine.stream.state import Health
 from engine.telemetry.samples import (

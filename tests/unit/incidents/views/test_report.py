@@ -26,7 +26,7 @@ from engine.incidents.views.report import (
     actual_outcome,
     tally_plan_accuracy,
 )
-from engine.remediation.resources.bindings import Supervisord
+from engine.integrations.supervisord.binding import Supervisord
 from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (

@@ -26,8 +26,8 @@ from engine.core.types import (
 from engine.incidents.views import Projection
 from engine.incidents.views.alarms import freeze_alarms
 from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.integrations.supervisord.binding import Supervisord
 from engine.notify.engine_status import NotificationStage, OpenProblem
-from engine.remediation.resources.bindings import Supervisord
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import UserImpact
 from engine.telemetry.samples import LogObservation

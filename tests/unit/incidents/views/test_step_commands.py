@@ -33,7 +33,9 @@ from engine.incidents.views.step_commands import (
     step_command,
 )
 from engine.incidents.views.undo_commands import describe_undo
-from engine.remediation.resources.bindings import Compose, Supervisord, Systemd
+from engine.integrations.docker.binding import Compose
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
 from engine.remediation.user_actions import BindingsWithActions, UserAction
 from tests.cluster_harness import GENERATION, PAYMENTS
 from tests.guarded_examples import EXAMPLES, FREE_DISK, REVERT, RUN_COMMAND

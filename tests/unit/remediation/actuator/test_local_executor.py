@@ -17,8 +17,10 @@ from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import InstanceId, OutcomeKind, RestartService, ServiceName
+from engine.integrations.command.binding import CommandBinding
+from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.settling import SettlingPolicy

@@ -17,10 +17,11 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
+from engine.integrations.command.binding import CommandBinding
 from engine.platforms.custom_parameters import CustomParameter
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.parameter_executor import ParameterExecutor
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding, describe_adjustment
+from engine.remediation.resources.bindings import LocalBinding, describe_adjustment
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.actuator.executors import RoutingExecutor

@@ -9,10 +9,11 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetSt
 from engine.core.clock import SystemClock
 from engine.core.process.scheduler import current_scheduler
 from engine.core.types import ServiceName
+from engine.integrations.command.binding import CommandBinding
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.actuator import status_socket
 from engine.remediation.actuator.status_socket import serve_status_socket
-from engine.remediation.resources.bindings import CommandBinding, LocalBinding
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.telemetry.adapters.local_status import LocalStatus, fetch_status

@@ -4,13 +4,13 @@ import json
 from typing import Any
 
 from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.rights import role_for
 from engine.integrations.kubernetes.rollouts import (
     Rollout,
     state_from_kubernetes,
     workloads_in,
 )
-from engine.remediation.resources.bindings import Kubernetes
 
 MADE = "2026-12-20T07:00:00Z"
 

@@ -7,6 +7,7 @@ import pytest
 
 from engine.config.discovery.calls import infer_calls
 from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.inventory import (
     context_of,
     is_system_namespace,
@@ -15,7 +16,7 @@ from engine.integrations.kubernetes.inventory import (
 from engine.integrations.kubernetes.login import explain_kubectl_error
 from engine.integrations.kubernetes.settings import config_maps_in
 from engine.platforms.discovery_options import KubeContext
-from engine.remediation.resources.bindings import Kubernetes, describe_action
+from engine.remediation.resources.bindings import describe_action
 from engine.remediation.resources.validation import read_resources
 
 CONTEXT = KubeContext("prod", "shop", "k8s.example.com", "me", "aws sso login")

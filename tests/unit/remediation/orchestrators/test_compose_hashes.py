@@ -9,11 +9,11 @@ import pytest
 
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
 from engine.integrations.docker import releases
+from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.hashes import hashes_of
 from engine.integrations.docker.pins import changed_services
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
-from engine.remediation.resources.bindings import Compose
 from tests.unit.remediation.resources.test_compose_pins import of_service
 
 SERVICE: dict[str, Any] = {

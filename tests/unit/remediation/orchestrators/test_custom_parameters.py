@@ -17,21 +17,18 @@ from engine.core.types import (
     SetParameter,
 )
 from engine.incidents.views.commands import describe_plan_commands
+from engine.integrations.command.binding import CommandBinding
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
 from engine.platforms.custom_parameters import (
     CustomParameter,
     parameter_state,
     parse_parameter_output,
     record_value,
 )
-from engine.remediation.resources.bindings import (
-    CommandBinding,
-    Compose,
-    Docker,
-    Kubernetes,
-    LocalBinding,
-    Supervisord,
-    Systemd,
-)
+from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.instances import KnownInstance, instance_id_of
 from engine.remediation.resources.validation import read_resources
 

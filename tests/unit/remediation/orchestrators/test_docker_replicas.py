@@ -20,6 +20,7 @@ from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS, ActionHold
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.host.halted import is_halted
+from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.change import restart
 from engine.integrations.docker.inventory import services
 from engine.integrations.docker.read import ContainerReader
@@ -35,7 +36,6 @@ from engine.platforms.discovered import kind_of
 from engine.platforms.observed_state import ObservedState
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.resources.bindings import Compose
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from tests.until import until

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
+from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.change import restart_timeout_s
 from engine.integrations.docker.read import WATCH, ContainerReader
 from engine.integrations.docker.state import (
@@ -21,7 +22,6 @@ from engine.integrations.docker.state import (
 )
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.status_parsing import is_release
-from engine.remediation.resources.bindings import Compose, Docker
 
 ID, IMAGE = "c1ac06db082a" + "0" * 52, "sha256:7018b2cd240c" + "0" * 52
 STARTED = "2026-12-20T12:44:39.648639659Z"

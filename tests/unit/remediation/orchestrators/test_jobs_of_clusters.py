@@ -14,11 +14,12 @@ from engine.core.lifecycle import (
     with_orchestrator_report,
 )
 from engine.core.types import InstanceId, RestartService, ServiceChangeKind, ServiceName
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.jobs import parse_job_states
 from engine.integrations.kubernetes.read import source
 from engine.integrations.kubernetes.rights import role_for
 from engine.platforms.observed_state import ObservedState
-from engine.remediation.resources.bindings import Kubernetes, describe_action, knows_releases
+from engine.remediation.resources.bindings import describe_action, knows_releases
 
 NIGHTLY = Kubernetes("", "shop", "nightly", kind="CronJob")
 AT = "2026-12-20T03:00:0%dZ"

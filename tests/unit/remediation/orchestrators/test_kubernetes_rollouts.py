@@ -8,6 +8,7 @@ import pytest
 from engine.core.lifecycle import OrchestratorPhase, Who
 from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
 from engine.integrations.kubernetes import change
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.state import REVISION, Condition, unix_ms
 from engine.integrations.kubernetes.patches import (
     manager_for,
@@ -25,7 +26,6 @@ from engine.integrations.kubernetes.rollouts import (
     workloads_in,
 )
 from engine.integrations.kubernetes.startup import startup_timeout_ms
-from engine.remediation.resources.bindings import Kubernetes
 
 BINDING = Kubernetes("prod", "shop", "orders")
 RUNS = {"running": {"startedAt": "2026-12-20T07:00:10Z"}}

@@ -5,6 +5,7 @@ import pytest
 
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.state import Deployment, Metadata, Spec
 from engine.integrations.kubernetes.rollouts import Rollout
 from engine.integrations.kubernetes.scaling import (
@@ -14,7 +15,6 @@ from engine.integrations.kubernetes.scaling import (
     scaling_patch,
 )
 from engine.platforms.custom_parameters import replicas_parameter
-from engine.remediation.resources.bindings import Kubernetes
 
 ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)
 HPA = """{"items": [{"kind": "HorizontalPodAutoscaler", "metadata": {"name": "by-load"}, "spec":

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from engine.integrations.command.binding import CommandBinding, CommandTimeouts
 from engine.integrations.command.read import look
 from engine.platforms import user_commands
 from engine.platforms.command_safety import objection_to
@@ -17,7 +18,6 @@ from engine.platforms.user_commands import (
     CommandTimeoutError,
     change,
 )
-from engine.remediation.resources.bindings import CommandBinding, CommandTimeouts
 from tests.until import until
 
 

@@ -11,13 +11,10 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.integrations.command.binding import CommandBinding
+from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.observed_state import ObservedState
-from engine.remediation.resources.bindings import (
-    Binding,
-    CommandBinding,
-    Supervisord,
-    describe_action,
-)
+from engine.remediation.resources.bindings import Binding, describe_action
 from engine.remediation.resources.instances import KnownInstance, instance_id_of, track_instance
 
 NAME, RUN = ServiceName("legacy"), InstanceId(1, 1, "2")

@@ -13,15 +13,10 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.remediation.resources.bindings import (
-    Binding,
-    Compose,
-    Docker,
-    Kubernetes,
-    Systemd,
-    describe_action,
-    describe_adjustment,
-)
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.systemd.binding import Systemd
+from engine.remediation.resources.bindings import Binding, describe_action, describe_adjustment
 from engine.remediation.resources.validation import read_resources
 
 NAME, RUN = ServiceName("orders"), InstanceId(1, 1, "1.1")

@@ -11,8 +11,8 @@ from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ActionHold
 from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.integrations.command.binding import CommandBinding
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.resources.bindings import CommandBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.package_upgrades import LINGER_MS, MAX_UPGRADE_MS, PackageUpgrades
 from engine.remediation.resources.reader import ServiceStateReader

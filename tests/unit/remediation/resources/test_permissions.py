@@ -4,16 +4,13 @@ from pathlib import Path
 
 import yaml
 
+from engine.integrations.docker.binding import Compose, Docker
+from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.rights import role, role_for
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.rights import polkit_rule, sudoers_line
-from engine.remediation.resources.bindings import (
-    Binding,
-    Compose,
-    Docker,
-    Kubernetes,
-    Supervisord,
-    Systemd,
-)
+from engine.remediation.resources.bindings import Binding
 from engine.remediation.resources.permissions import (
     required_permissions,
 )

@@ -12,9 +12,12 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, Permit, Service
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo
 from engine.core.types import AuthorId, ServiceName
 from engine.incidents.views.commands import describe_plan_commands
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.grouping import NotificationGrouper
-from engine.remediation.resources.bindings import Binding, Kubernetes, Supervisord, Systemd
+from engine.remediation.resources.bindings import Binding
 from engine.server.nodes.node_registry import NOTIFY_AFTER_MS, NodeRegistry
 from engine.server.nodes.reports import ENGINE
 from engine.stream.commands import Operator
