@@ -1,5 +1,7 @@
 """A service that keeps crashing and recovering gets one notification, and planned restarts get none."""
 
+from typing import TYPE_CHECKING
+
 import pytest
 from msgspec.structs import replace
 
@@ -12,9 +14,11 @@ from engine.notify.engine_status import ActiveWarning, EngineStatusReport, Field
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage
 from engine.notify.warnings import WarningGrouper
-from engine.remediation.resources.bindings import Binding
 from tests.unit.agents.checked_site import WEB, WORKER, Site
 from tests.unit.notify.notifier_harness import CLUSTER, trouble
+
+if TYPE_CHECKING:
+    from engine.remediation.resources.bindings import Binding
 
 
 class RestartingSite(Site):

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pytest
 import pytest_asyncio
@@ -20,12 +21,14 @@ from engine.core.types import InstanceId, OutcomeKind, RestartService, ServiceNa
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.settling import SettlingPolicy
 from engine.server.actuator.executors import RoutingExecutor
 from tests.until import until
+
+if TYPE_CHECKING:
+    from engine.remediation.resources.bindings import LocalBinding
 
 NAME = ServiceName("legacy")
 KEY = ActionKey(bytes(32), 0)

@@ -1,6 +1,7 @@
 """Least privilege: permissions cover only named units, named Deployments and the reads they require."""
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -10,10 +11,12 @@ from engine.integrations.kubernetes.rights import role, role_for
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.rights import polkit_rule, sudoers_line
-from engine.remediation.resources.bindings import Binding
 from engine.remediation.resources.permissions import (
     required_permissions,
 )
+
+if TYPE_CHECKING:
+    from engine.remediation.resources.bindings import Binding
 
 
 def test_permissions_are_per_orchestrator_and_only_for_bound_services() -> None:
