@@ -1,7 +1,7 @@
 """Notices each access to the machine that is no reading, and refuses it during a replay.
 
 It uses Python's audit events. They do not cover ``stat`` and ``readlink``, which
-``tests/hygiene/test_one_reader.py`` finds in the source instead.
+``tests/hygiene/test_boundaries.py`` finds in the source instead.
 """
 
 import errno
