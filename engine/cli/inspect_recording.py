@@ -20,7 +20,7 @@ MAX_LISTED = 10
 CONTENTS = """\
 It contains what this inspection read: names of hosts, users and files, IP addresses, command lines
 and environment variables, configuration files, the ends of logs, the probed pages, and the status of
-the data stores. Recognised secrets are masked, and so are visitors' addresses in logs, mail addresses
+the data stores. Recognised secrets are masked, and so are visitors' IP addresses, mail addresses
 and the values in SQL statements. Masking can miss an unusual secret or a person's data, so read the
 file before you share it: xzless {path}"""
 

@@ -7,8 +7,7 @@ It uses Python's audit events. They do not cover ``stat`` and ``readlink``, whic
 import errno
 import inspect
 import sys
-from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from functools import cache
 
 from engine.host.readings import current_host, is_real
 
@@ -29,26 +28,15 @@ _CODE_READERS = (
 )
 """The modules that read the product's own code."""
 
-_listeners: list[Callable[[str], None]] = []
-_is_installed = False
 
-
-@contextmanager
-def guarded(notice: Callable[[str], None]) -> Generator[None]:
-    """Pass a description of each such access, in any thread, to ``notice``."""
-    global _is_installed
-    if not _is_installed:  # Python cannot remove an audit hook.
-        _is_installed = True
-        sys.addaudithook(_audit)
-    _listeners.append(notice)
-    try:
-        yield
-    finally:
-        _listeners.pop()
+@cache
+def install_guard() -> None:
+    """Report each such access to the host that records or replays. Python cannot remove the hook."""
+    sys.addaudithook(_audit)
 
 
 def _audit(event: str, arguments: tuple[object, ...]) -> None:
-    if not _listeners or event not in _EVENTS or is_real():
+    if event not in _EVENTS or is_real():
         return
     frame = inspect.currentframe()
     caller = ""
@@ -59,6 +47,6 @@ def _audit(event: str, arguments: tuple[object, ...]) -> None:
         if not caller and module.startswith("engine.") and module != __name__:
             caller = f"{module}:{frame.f_lineno}"
         frame = frame.f_back
-    _listeners[-1](f"{event} in {caller or 'a library'}")
+    current_host().add_gap(f"{event} in {caller or 'a library'}")
     if not current_host().is_this_machine:
         raise PermissionError(errno.EPERM, "A replay does not touch this machine")

@@ -77,6 +77,10 @@ class Host(Protocol):
         """Take the answer that this machine has given."""
         ...
 
+    def add_gap(self, description: str) -> None:
+        """Take the description of an access to this machine that was no reading."""
+        ...
+
     def now(self) -> Instant | None:
         """Return the time that the caller must see, or None for this machine's clocks."""
         ...
@@ -92,6 +96,9 @@ class RealHost:
         return None
 
     def note(self, question: Question, answer: Answer) -> None:
+        """Keep nothing."""
+
+    def add_gap(self, description: str) -> None:
         """Keep nothing."""
 
     def now(self) -> Instant | None:
@@ -114,6 +121,8 @@ class Strand:
 
 _REAL = RealHost()
 _hosts: list[Host] = [_REAL]
+_host = ContextVar[Host | None]("host", default=None)
+"""Keeps a thread that outlives a replay, as one that has timed out does, away from this machine."""
 _strands = [Strand()]
 _strand = ContextVar[Strand | None]("strand", default=None)
 _is_inside = ContextVar("is_inside", default=False)
@@ -123,7 +132,8 @@ READINGS: dict[str, Reading] = {}
 
 def current_host() -> Host:
     """Return the host that answers the caller. Inside a reading, that is always this machine."""
-    return _REAL if _hosts[-1] is _REAL or _is_inside.get() else _hosts[-1]
+    host = _host.get() or _hosts[-1]
+    return _REAL if host is _REAL or _is_inside.get() else host
 
 
 def is_real() -> bool:
@@ -141,9 +151,11 @@ def using(host: Host) -> Generator[None]:
     """Let ``host`` answer the readings of all threads."""
     _hosts.append(host)
     _strands.append(Strand())
+    token = _host.set(host)
     try:
         yield
     finally:
+        _host.reset(token)
         _hosts.pop()
         _strands.pop()
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from engine.host.guard import guarded
+from engine.host.guard import install_guard
 from engine.host.readings import Answer, Instant, Question, current_strand, using
 from engine.host.values import (
     classes_of,
@@ -165,5 +165,6 @@ def _key(name: str, subject: object) -> str:
 @contextmanager
 def observing(host: RecordingHost | ReplayingHost) -> Generator[None]:
     """Let ``host`` answer all readings, and add every other access to the machine to its gaps."""
-    with using(host), guarded(host.add_gap):
+    install_guard()
+    with using(host):
         yield

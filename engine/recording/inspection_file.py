@@ -14,6 +14,8 @@ from engine.host.recording import MAX_ANSWERS, HostRecording
 FORMAT = 1
 MAX_BYTES = 64 << 20
 """The limit on the size of a recording before compression."""
+MAX_CONTAINERS = 3_000_000
+"""Each list or object takes about 100 bytes of memory, but only two in the file."""
 MAX_DECODER_BYTES = 128 << 20
 _XZ_MAGIC = b"\xfd7zXZ"
 
@@ -38,8 +40,8 @@ def write_inspection(path: Path, recording: InspectionRecording) -> None:
     """
     # Unlike msgspec, json keeps the bytes of a file that are no UTF-8.
     content = json.dumps(msgspec.to_builtins(recording), separators=(",", ":")).encode()
-    if len(content) > MAX_BYTES:
-        raise Malformed(f"{path} was not written: the recording exceeds {MAX_BYTES >> 20} MiB")
+    if _is_too_large(content):
+        raise Malformed(f"{path} was not written: the recording exceeds {_limit()}")
     try:
         replace_file(path, lzma.compress(content, preset=6), mode=0o600)
     except OSError as error:
@@ -52,7 +54,7 @@ def read_inspection(path: Path) -> InspectionRecording:
     Raises:
         Malformed: The file is missing, damaged, too large, of another kind or from a newer release.
     """
-    too_large = Malformed(f"{path}: the recording exceeds the limit of {MAX_BYTES >> 20} MiB")
+    too_large = Malformed(f"{path}: the recording exceeds the limit of {_limit()}")
     try:
         with path.open("rb") as file:
             content = file.read(MAX_BYTES + 1)
@@ -61,16 +63,24 @@ def read_inspection(path: Path) -> InspectionRecording:
             content = decompressor.decompress(content, MAX_BYTES + 1)
             if not decompressor.eof and len(content) <= MAX_BYTES:
                 raise lzma.LZMAError("its end is missing")
-        if len(content) > MAX_BYTES:
+        if _is_too_large(content):
             raise too_large
         recording = msgspec.convert(_document(path, content), InspectionRecording)
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
-    except (lzma.LZMAError, msgspec.ValidationError, RecursionError) as error:
+    except (lzma.LZMAError, msgspec.ValidationError, UnicodeError, RecursionError) as error:
         raise Malformed(f"{path}: the recording is damaged ({error}). Record it again.") from None
     if len(recording.host.answers) > MAX_ANSWERS:
         raise Malformed(f"{path}: the recording has more than {MAX_ANSWERS:,} answers")
     return recording
+
+
+def _limit() -> str:
+    return f"{MAX_BYTES >> 20} MiB or {MAX_CONTAINERS:,} lists and objects"
+
+
+def _is_too_large(content: bytes) -> bool:
+    return len(content) > MAX_BYTES or content.count(b"[") + content.count(b"{") > MAX_CONTAINERS
 
 
 def _document(path: Path, content: bytes) -> object:

@@ -87,7 +87,7 @@ def replay_inspection(recording: InspectionRecording, target: str = "") -> Repla
     host = ReplayingHost(recording.host, HostRedactor().subject)
     with _time_zone(recording.time_zone), observing(host):
         found = request.run()
-    before, now = recording.outline, HostRedactor().value(outline(found))
+    before, now = recording.outline, HostRedactor().subject(outline(found))
     lost, new = (
         (f"- {it}" for it in before if it not in now),
         (f"+ {it}" for it in now if it not in before),

@@ -160,3 +160,11 @@ def test_a_recording_cannot_name_a_class_that_the_reading_does_not_declare(value
 
     assert not found
     assert "is invalid" in gaps[0]
+
+
+def test_a_thread_that_outlives_a_replay_still_does_not_touch_the_machine(tmp_path):
+    _, recording = record(lambda: None)
+    late, _ = replay(recording, lambda: as_strand("late", (tmp_path / "new").touch))
+
+    with pytest.raises(PermissionError, match="A replay does not touch"):
+        late()

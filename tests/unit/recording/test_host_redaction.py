@@ -27,6 +27,13 @@ def redacted(*values, path="/srv/file"):
         "DATABASE_URL=postgres://shop:{}@db:5432/shop\n",
         "define( 'DB_PASSWORD', '{}' );\ndefine( 'DB_HOST', 'db' );\n",
         "DATABASES = {{'default': {{\n    'PASSWORD': '{}',\n    'HOST': 'db',\n}}}}\n",
+        "mysqldump\0-p{}\0shop\0",
+        "redis-cli\0-a\0{}\0-p\0" + "6379\0",
+        "app\0-password\0{}\0",
+        '{{"Cmd": ["redis-server", "--requirepass", "{}"], "Id": "a"}}',
+        '{{"db": {{"pass": "{}", "key": "id"}}}}',
+        '{{"headers": {{"X-Api-Key": ["{}"]}}}}',
+        '{{"passwords": {{"shop": "{}"}}}}',
         "requirepass {}\nport 6379\n",
         "# old: password = {}\n",
         "Environment=PORT=8000 API_TOKEN={} HOST=db\n",
@@ -96,7 +103,7 @@ def test_visitors_stay_distinct_but_lose_their_addresses():
     line = '{} - - [01/Jan/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5\n'
     log = "".join(map(line.format, ("8.8.8.8", "9.9.9.9", "8.8.8.8", "10.0.0.7", "1.1.1.1")))
 
-    found, _ = redacted(log, "proxy_pass http://1.1.1.1;")
+    found, _ = redacted(log, "proxy_pass http://1.1.1.1;", path="/etc/site.conf")
 
     clients = [it.split()[0] for it in found.splitlines()]
     assert clients == ["11.0.0.1", "11.0.0.2", "11.0.0.1", "10.0.0.7", "1.1.1.1"]
@@ -107,3 +114,42 @@ def test_mail_addresses_and_the_values_in_statements_are_masked():
 
     assert json.dumps(found).count("Example") == 0
     assert found[1] == "to=<user@example.org>"
+
+
+def test_the_password_of_a_plugin_is_masked_in_the_settings():
+    settings = {"command": [{"run": ["check_mysql", "-H", "db", "-p", "sunshine"]}]}
+
+    assert HostRedactor().value(settings)["command"][0]["run"][-2:] == ["-p", "<secret>"]
+
+
+@pytest.mark.parametrize(
+    ("text", "private"),
+    [
+        ('{"ClientHost":"9.9.9.9","DownstreamContentSize":5}\n' * 2, "9.9.9.9"),
+        ('INFO: 9.9.9.9:4711 - "GET / HTTP/1.1" 200\n', "9.9.9.9"),
+        ("Connection from 9.9.9.9.", "9.9.9.9"),
+        ("GET /join?email=reader%40example.org mailto:reader@example.org", "reader"),
+        ("2027-01-01 STATEMENT:  UPDATE people\n\tSET name = 'Example'\n", "Example"),
+        ("2027-01-01 DETAIL:  Key (name)=(Example) already exists.\n", "Example"),
+    ],
+)
+def test_peoples_data_is_masked_in_the_usual_forms_of_logs(text, private):
+    assert private not in redacted(text, path="/var/log/app/output")[0]
+
+
+def test_a_visitor_has_the_same_stand_in_in_a_log_and_in_the_socket_tables():
+    row = bytes((2, 1)).ljust(24, b"\0") + bytes((9, 8, 7, 6)).ljust(48, b"\0")
+    answers = [
+        StoredAnswer("", "log.part", [], 0, "from 9.8.7.6"),
+        StoredAnswer("", "socket.tcp_table", [], 0, ["  1: 0100007F:0050 06070809:A001 01"]),
+        StoredAnswer("", "socket.diagnostics", [], 0, to_json([row])),
+    ]
+
+    found = HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers
+
+    log, (line,), (binary,) = (from_json(it.value, {}) for it in found)
+    assert (log, line.split()[2], tuple(binary[24:28])) == (
+        "from 11.0.0.1",
+        "0100000B:A001",
+        (11, 0, 0, 1),
+    )

@@ -53,6 +53,8 @@ def test_a_recording_that_was_unpacked_and_saved_by_an_editor_opens(tmp_path):
         (CONTENT[:-9], "is damaged"),
         (lzma.compress(CONTENT)[:-20], "is damaged"),
         (b'{"inspection_format": 1}', "is damaged"),
+        (b'{"inspection_format": 1, "\\ud800": 1}', "is damaged"),
+        (b"[" + b"[]," * 200_001, "lists and objects"),
         (b'{"inspection_format": 2}', "Use a newer release"),
         (b'{"recording_format": 1}', "Use `lab replay`"),
         (lzma.compress(bytes(2 << 20), preset=0), "exceeds the limit of 1 MiB"),
@@ -63,6 +65,7 @@ def test_a_recording_that_was_unpacked_and_saved_by_an_editor_opens(tmp_path):
 )
 def test_an_unusable_file_is_refused_with_its_cause(tmp_path, monkeypatch, content, message):
     monkeypatch.setattr(inspection_file, "MAX_BYTES", 1 << 20)
+    monkeypatch.setattr(inspection_file, "MAX_CONTAINERS", 200_000)
     (path := tmp_path / "case").write_bytes(content)
 
     with pytest.raises(CommandError, match=message) as refused:
