@@ -273,8 +273,9 @@ def test_the_discovery_of_units_and_supervisord_programs_is_replayed(
 async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
     machine: SystemdMachine, shared: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # systemd accepts only peers in its own PID namespace, so a relay in the machine connects.
-    relay = "/lib/systemd/systemd-socket-proxyd /run/systemd/private"
+    # A relay makes the machine's bus visible to this process.
+    machine.run("systemctl", "start", "dbus.socket", "dbus.service")
+    relay = "/lib/systemd/systemd-socket-proxyd /run/dbus/system_bus_socket"
     machine.install("relay.service", f"[Service]\nExecStart={relay}\n")
     machine.install("relay.socket", f"[Socket]\nListenStream={shared}/private\n")
     machine.run("systemctl", "start", "relay.socket")

@@ -37,18 +37,18 @@ from engine.platforms.release_links import live_release
 __all__ = ["UnitReader", "source"]
 
 
-SYSTEM_SOCKET = "/run/systemd/private"
+SYSTEM_SOCKET = "/run/dbus/system_bus_socket"
 
 
 def source(_binding: Systemd) -> tuple["UnitReader", EventStream]:
     """Return the reader of unit states and the stream of their changes.
 
-    Without a connection to systemd, the units are polled every second.
+    Without a message bus, the units are polled every second.
     """
     reader = UnitReader()
     if _binding.owner:  # That user controls the socket's path, so root does not connect to it.
         return reader, EventStream()
-    socket = f"{tools.runtime_directory()}/systemd/private" if _binding.user else SYSTEM_SOCKET
+    socket = f"{tools.runtime_directory()}/bus" if _binding.user else SYSTEM_SOCKET
     return reader, UnitEvents(socket, lambda: reader.units)
 
 
