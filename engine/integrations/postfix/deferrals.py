@@ -9,6 +9,7 @@ import re
 from enum import Enum
 from typing import NamedTuple
 
+SMTP_PORT = 25
 _RECORD = re.compile(r"^status=([245]\.\d{1,3}\.\d{1,3})\n(?:.+\n){0,8}?reason=(.*)", re.MULTILINE)
 _SERVER = re.compile(
     r"(?:connect to|host|lost connection with|conversation with)"
@@ -70,7 +71,7 @@ class Reason(Enum):
         "Read that server's log",
     )
     MAILBOX_FULL = (
-        r"(?i).*(?:quota|mailbox (?:is )?full|No space left)",
+        r"(?i).*(?:\b[45]\.2\.2\b|over ?quota|(?:mailbox|disk|user).{0,30}quota|mailbox (?:is )?full|No space left)",
         "the mailbox or its disk is full",
         "Free space there, or raise the quota",
     )
@@ -116,13 +117,20 @@ class Deferral(NamedTuple):
         return f"{self.host}:{self.port}" if self.port else self.host
 
     @property
+    def _is_internal(self) -> bool:
+        try:
+            address = ipaddress.ip_address(self.address)
+        except ValueError:
+            return False
+        # The mail server of a parked domain, which a mistyped recipient may have, is such an address.
+        is_parked = (address.is_loopback or address.is_unspecified) and self.port == SMTP_PORT
+        return address.is_private and not (is_parked and self.host != self.address)
+
+    @property
     def is_own_problem(self) -> bool:
         """Whether the cause is on the operator's side, and is unlikely to end by itself."""
         if self.reason in (Reason.REFUSED, Reason.DENIED, Reason.UNREACHABLE, Reason.DROPPED):
-            try:
-                return self.is_socket or ipaddress.ip_address(self.address).is_private
-            except ValueError:
-                return False
+            return self.is_socket or self._is_internal
         return self.reason in (Reason.LOGIN, Reason.CONFIGURATION)
 
 

@@ -156,6 +156,8 @@ def test_a_replay_gives_the_same_finding_and_no_address_is_recorded(queue):
         ("delivery temporarily suspended: connect to ::1[::1]:24: Connection refused", "REFUSED", "::1:24", True),
         ("Host or domain name not found. Name service error for name=a.test type=MX", "DNS", "", False),
         ("SASL authentication failed; server r.test[9.9.9.9] said: 535 bob", "LOGIN", "", True),
+        ("connect to mx.a.test[127.0.0.1]:25: Connection refused", "REFUSED", "mx.a.test:25", False),
+        ("host a.test[9.9.9.9] said: 454 Throttling failure: Daily message quota exceeded", "REJECTED", "a.test", False),
         ("mail transport unavailable", "CONFIGURATION", "", True),
         ("host a.test[9.9.9.9] said: 452 4.2.2 bob is over quota", "MAILBOX_FULL", "a.test", False),
         ("host a.test[9.9.9.9] said: 450 Greylisted", "GREYLISTED", "a.test", False),
