@@ -15,10 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, cast
 
-if (
-    __name__ == "__main__"
-    and "engine.process" in sys.modules
-    and "engine._compat" not in sys.modules
+if __name__ == "__main__" and (
+    ("engine.process" in sys.modules and "engine._compat" not in sys.modules)
+    or ("engine.remediation.orchestrators" in sys.modules and "engine.platforms" not in sys.modules)
 ):
     # The fork server of an older release started this process, and its modules do not fit this file.
     # A new interpreter keeps the PID, the standard streams and the signal at the parent's exit.
