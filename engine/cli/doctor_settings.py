@@ -20,7 +20,6 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
 from engine.incidents.git_changes import repository_error
-from engine.integrations.command.binding import CommandBinding
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.mcp.tool_results import sanitize_line
 from engine.platforms.custom_parameters import CustomParameter
@@ -279,7 +278,7 @@ async def _state(service: str, binding: LocalBinding, *, is_job: bool) -> Doctor
         start = "" if is_wanted or is_job else binding.start_line
         status = DoctorStatus.OK if is_wanted else DoctorStatus.WARN
         return DoctorFinding(name, status, f"not running: {seen.exit}", start)
-    if not seen.pid and isinstance(binding, CommandBinding):
+    if not seen.pid and "status" in binding.commands:
         why = "running, but the status command prints no process ID, so a restart may go undetected"
         return DoctorFinding(
             name,

@@ -44,6 +44,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, Policy, ServiceName, StopQuery
 from engine.host.processes import proc_text
 from engine.platforms.discovered import DiscoveredService
+from engine.platforms.registry import binding_type
 
 __all__ = ["offer_accounts", "offer_monitoring_accounts"]
 
@@ -115,7 +116,8 @@ def _only_observed(manifest: Manifest, rules: Rules) -> set[str]:
 
 
 def _container_of(service: DiscoveredService) -> tuple[str, ...]:
-    if service.resource.get("type") not in ("docker", "compose"):
+    kind = binding_type(service.resource)
+    if kind is None or not kind.is_container:
         return ()
     found = re.search(r"[0-9a-f]{64}", proc_text(service.pid, "cgroup"))
     return (found[0][:12],) if found else ()

@@ -6,6 +6,7 @@ from typing import Any, ClassVar, Literal
 import msgspec
 
 from engine.changes.host.launch import HostService
+from engine.changes.model import Change
 from engine.core.types import Action, InstanceId, RestartService, ServiceName, SetParameter
 from engine.platforms.custom_parameters import ParameterizedBinding
 
@@ -115,6 +116,11 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         return ""
 
     @property
+    def cluster_command(self) -> tuple[str, ...]:
+        """The cluster's tool with the options for the service's namespace, or nothing outside a cluster."""
+        return ()
+
+    @property
     def commands(self) -> dict[str, tuple[str, ...]]:
         """The user's own commands, by the names of their fields."""
         return {it: getattr(self, it) for it in self.command_fields}
@@ -164,7 +170,26 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         """The shell command that starts the service after it was stopped on purpose."""
         return self.start_line
 
-    def replica_line(self, verb: Literal["restart", "stop", "start"], replica: str) -> str:
+    @property
+    def reload_line(self) -> str:
+        """The shell command by which the orchestrator reloads the service, or an empty string."""
+        return ""
+
+    def revert_line(self, parts: Sequence[Change]) -> str:
+        """Return the command that undoes all ``parts`` at once, or "" if each is restored by itself."""
+        return ""
+
+    def activation_line(self, parts: Sequence[Change], *, has_definition: bool) -> str:
+        """Return what makes the service use the restored ``parts``, which may include its definition."""
+        return self.line_for(RestartService(ServiceName(""), InstanceId(0, 0, "")))
+
+    @classmethod
+    def exec_command(cls, container: str) -> tuple[str, ...]:
+        """Return the words that run a program in one container. Only needed with ``is_container``."""
+        raise NotImplementedError
+
+    @classmethod
+    def replica_line(cls, verb: Literal["restart", "stop", "start"], replica: str) -> str:
         """Return the shell command for one replica. Only needed with ``has_named_replicas``."""
         raise NotImplementedError
 

@@ -121,6 +121,14 @@ class ChangeModule(Protocol):
         """
         ...
 
+    async def can_reload(self, binding: Any) -> bool:  # noqa: ANN401 -- of its own kind
+        """Check whether the service's definition has a reload. Only needed with ``reload_line``."""
+        ...
+
+    async def reload_only(self, binding: Any, effect: "ActionContext") -> str:  # noqa: ANN401
+        """Reload the service, and never restart it. Only needed with ``reload_line``."""
+        ...
+
     async def replicas(self, binding: Any) -> str:  # noqa: ANN401 -- of its own kind
         """Return the service's current number of replicas. Only needed if the service can be scaled."""
         ...

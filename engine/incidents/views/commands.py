@@ -29,6 +29,7 @@ from engine.remediation.resources.bindings import (
     describe_action,
     describe_adjustment,
 )
+from engine.remediation.resources.store_commands import STORE_COMMANDS
 from engine.remediation.user_actions import BindingsWithActions
 from engine.summary.names import labelled
 
@@ -97,15 +98,17 @@ def manual_command(action: SetParameter | EndSession | FlushCache) -> str:
 
     The values come from the proposing agent and a person may paste the command, so only numbers are inserted.
     """
+    stores = STORE_COMMANDS.all.values()
     match action:
         case EndSession(session=session) if _is_number(session):
-            return f"psql -c 'select pg_terminate_backend({session})'"
+            lines = [it.end_session_line(session) for it in stores if it.end_session_line]
         case SetParameter(knob=RuntimeParameterKind.CACHE_MB, new=new) if _is_number(new):
-            return f"redis-cli config set maxmemory {new}mb"
+            lines = [it.cache_size_line(new) for it in stores if it.cache_size_line]
         case FlushCache():
-            return "redis-cli flushall"
+            lines = [it.flush_line for it in stores if it.flush_line]
         case _:
-            return ""
+            lines = []
+    return " or ".join(lines)
 
 
 def _is_number(text: str) -> bool:

@@ -1,4 +1,4 @@
-"""Warnings about Kubernetes workloads that are degraded but have no incident. No I/O."""
+"""Warnings about a cluster's workloads that are degraded but have no incident. No I/O."""
 
 import hashlib
 import shlex
@@ -8,9 +8,8 @@ from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
-from engine.integrations.kubernetes.binding import Kubernetes
 from engine.notify.engine_status import ActiveWarning
-from engine.remediation.resources.bindings import Binding
+from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -35,7 +34,7 @@ def workload_warnings(
             continue
         is_incident = spec.name in troubled
         is_muted = is_incident or spec.name in machine.planned
-        namespace = binding.namespace if isinstance(binding, Kubernetes) else ""
+        namespace = binding.cluster_namespace if isinstance(binding, LocalBinding) else ""
         for it, summary in _due(status.complaints, now_ms):
             # A workload has one degraded state at a time, and a change of that state is no news.
             problem = "degraded" if it.meaning.is_state else it.kind
@@ -70,9 +69,9 @@ def _due(
 
 def _next_command(finding: OrchestratorFinding, binding: Binding | None) -> str:
     """Return a read-only command that shows the object of ``finding``."""
-    kubectl = binding.kubectl if isinstance(binding, Kubernetes) else ("kubectl",)
     kind, _, name = finding.thing.partition(" ")
     thing = f"{kind.lower()}/{name}"
-    words = finding.meaning.command.format(thing=thing, kind=kind.lower(), name=name).split()[1:]
+    tool, *words = finding.meaning.command.format(thing=thing, kind=kind.lower(), name=name).split()
+    client = (binding.cluster_command if isinstance(binding, LocalBinding) else ()) or (tool,)
     is_read_only = words[0] in ("get", "describe", "logs")
-    return shlex.join((*kubectl, *(words if is_read_only else ("describe", thing))))
+    return shlex.join((*client, *(words if is_read_only else ("describe", thing))))

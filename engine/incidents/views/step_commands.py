@@ -6,6 +6,7 @@ only when it acts.
 
 import shlex
 from collections.abc import Mapping
+from typing import Literal
 
 from engine.agents.fixes.certificates import certificate_fix_of
 from engine.agents.fixes.databases import reading_for
@@ -13,6 +14,7 @@ from engine.agents.fixes.disks import cleanup_of
 from engine.agents.fixes.floods import client_block_of
 from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.checks.datastores.fix_targets import MAX_CLOSED
+from engine.checks.datastores.settings import StoreType
 from engine.checks.fix_readings import (
     CertificateFix,
     Cleanup,
@@ -24,6 +26,7 @@ from engine.checks.host.cleanup import Category
 from engine.checks.wording import counted, size
 from engine.consensus.cluster.generic_actions import block_seconds, is_exhausted_restart
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.integrations import integrations
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -40,9 +43,10 @@ from engine.core.types import (
 )
 from engine.incidents.views.commands import settings_command
 from engine.incidents.views.undo_commands import permissions_command, undo_command
-from engine.integrations.systemd.binding import Systemd
-from engine.remediation.resources.bindings import Binding
+from engine.platforms.registry import binding_types_by_tag
+from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.remediation.resources.reload_signals import RELOAD_SIGNALS
+from engine.remediation.resources.store_commands import STORE_COMMANDS
 from engine.telemetry.sliding_window import SlidingWindow
 
 
@@ -76,9 +80,11 @@ def step_command(
             store_type = reading.target.store_type if reading is not None else ""
             return session_command(action, store_type or (spec.kind if spec is not None else ""))
         case RestartReplica():
-            return _docker_command("restart", action.replica.name)
+            return _replica_command("restart", action.replica.name, binding)
         case DrainReplica():
-            return _docker_command("stop" if action.drained else "start", action.replica.name)
+            return _replica_command(
+                "stop" if action.drained else "start", action.replica.name, binding
+            )
         case GenericAction():
             block = client_block_of(action, window, now_ms) if window is not None else None
             return _generic_command(action, resources, block)
@@ -99,7 +105,7 @@ def _generic_command(
 
 
 def session_command(action: StopQuery | CloseIdleConnections, store_type: str) -> str:
-    """Return the statement that stops sessions. If ``store_type`` is not known, name both kinds."""
+    """Return the statement that stops sessions. If ``store_type`` is not known, name every kind's."""
     if isinstance(action, StopQuery):
         name, ends, scope = action.session.name, action.end_session, ""
         if not (name.isascii() and name.isdecimal()):
@@ -107,16 +113,25 @@ def session_command(action: StopQuery | CloseIdleConnections, store_type: str) -
     else:
         sessions = counted(min(action.max_count, MAX_CLOSED), "session")
         name, ends, scope = "<id>", True, f" for up to {sessions} of the client, if still idle"
-    postgres = f"SELECT pg_{'terminate' if ends else 'cancel'}_backend({name})"
-    mysql = f"KILL {'CONNECTION' if ends else 'QUERY'} {name}"
-    known = {"postgres": postgres, "mysql": mysql}
-    return known.get(store_type, f"{postgres} (PostgreSQL) or {mysql} (MySQL)") + scope
+    known = {
+        kind.value: statement(name)
+        for kind in StoreType
+        if (store := STORE_COMMANDS.of(kind.value))
+        and (statement := store.end_session if ends else store.cancel_query)
+    }
+    every = " or ".join(f"{it} ({integrations()[kind].title})" for kind, it in known.items())
+    return known.get(store_type, every) + scope
 
 
-def _docker_command(verb: str, replica: str) -> str:
+def _replica_command(
+    verb: Literal["restart", "stop", "start"], replica: str, binding: Binding | None
+) -> str:
+    """Return the command for one replica. Without the settings, name that of each possible platform."""
     is_digest = ":" in replica
     name = "<the replica's container>" if is_digest else shlex.quote(replica)
-    return f"docker {verb} {name}"
+    kinds = [it for it in binding_types_by_tag().values() if it.has_named_replicas]
+    own = [it for it in kinds if isinstance(binding, it)]
+    return " or ".join(it.replica_line(verb, name) for it in own or kinds)
 
 
 def cleanup_command(action: FreeDiskSpace, cleanup: Cleanup | None) -> str:
@@ -138,8 +153,8 @@ def certificate_command(
     action: ReloadService | RenewCertificate, binding: Binding | None, fix: CertificateFix | None
 ) -> str:
     """Return the steps that make a service serve a valid certificate. ``fix`` is their reading, if known."""
-    if isinstance(binding, Systemd):
-        reload = shlex.join((*binding.systemctl, "reload", binding.unit))
+    if isinstance(binding, LocalBinding) and binding.reload_line:
+        reload = binding.reload_line
     elif binding is None:
         reload = f"reload {action.service}"
     else:

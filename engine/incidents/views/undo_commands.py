@@ -1,6 +1,5 @@
 """States what the actuator restores and runs to undo a change. No I/O."""
 
-import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
 from engine.changes.machine.permissions import access_digest, restore_command
@@ -11,14 +10,8 @@ from engine.core.types import (
     ChangeKind,
     ChangeObserved,
     Digest,
-    InstanceId,
-    RestartService,
     RevertChange,
 )
-from engine.integrations.docker.binding import Compose, Docker
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.supervisord.binding import Supervisord
-from engine.integrations.systemd.binding import Systemd
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.summary.phrases import join_with_and
 
@@ -61,10 +54,10 @@ def describe_undo(action: RevertChange, binding: Binding | None, changes: Sequen
     """Return the steps that undo ``changes``, which are in the order in which they were made."""
     # A part that changed several times returns to its state before the first change.
     parts = list({(it.record.kind, it.name): it for it in reversed(changes)}.values())[::-1]
-    if isinstance(binding, Kubernetes):
-        commands = (it.undo_command for it in parts if it.record.kind is ChangeKind.HELM)
-        return next(filter(None, commands), "helm rollback to the revision before the change")
-    in_container = [it for it in parts if isinstance(binding, Docker | Compose) and _is_spec(it)]
+    local = binding if isinstance(binding, LocalBinding) else None
+    if local is not None and (line := local.revert_line(parts)):
+        return line
+    in_container = [it for it in parts if local and local.is_container and _is_spec(it)]
     steps = [
         it.undo_step or UndoStep(text=f"restore the saved {it.name}")
         for it in parts
@@ -78,8 +71,11 @@ def describe_undo(action: RevertChange, binding: Binding | None, changes: Sequen
     if in_container:
         saved = join_with_and([_with_version(it) for it in in_container])
         last = f"recreate the containers of {action.service} with the saved {saved}"
+    elif local is not None:
+        has_definition = any(it.record.kind is ChangeKind.UNIT for it in parts)
+        last = local.activation_line(parts, has_definition=has_definition)
     else:
-        last = _activation(action, binding, parts)
+        last = f"reload or restart {action.service}"
     checks = dict.fromkeys(it.check for it in steps)
     return ", then ".join(filter(None, (", ".join(texts), *checks, last)))
 
@@ -98,26 +94,3 @@ def _is_spec(change: Change) -> bool:
 
 def _with_version(change: Change) -> str:
     return f"{change.name} {change.old_version}".strip()
-
-
-def _activation(action: RevertChange, binding: Binding | None, parts: Sequence[Change]) -> str:
-    """Return what ``restore.activation.activate`` runs once the parts are restored."""
-    if not isinstance(binding, LocalBinding):
-        return f"reload or restart {action.service}"
-    restart = binding.line_for(RestartService(action.service, InstanceId(0, 0, "")))
-    has_definition = any(it.record.kind is ChangeKind.UNIT for it in parts)
-    if isinstance(binding, Supervisord) and has_definition:
-        return f"supervisord rereads the definition of {binding.program} and restarts it"
-    if not isinstance(binding, Systemd):
-        return restart
-    reload = shlex.join((*binding.systemctl, "reload-or-restart", binding.unit))
-    steps = [it.undo_step for it in parts]
-    if any(it is not None and not it.is_reloadable for it in steps):
-        line = restart
-    elif steps and all(steps):
-        not_root = "" if binding.user else " or the actuator is not root"
-        line = f"{reload} (a restart if the unit is down{not_root})"
-    else:
-        line = f"{restart} (a reload if that is enough)"
-    reread = shlex.join((*binding.systemctl, "daemon-reload"))
-    return f"{reread}; {line}" if has_definition else line

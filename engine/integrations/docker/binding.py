@@ -26,6 +26,11 @@ class _ContainerBinding(OrchestratorBinding, frozen=True):
         """The key that groups services into one status query. All Docker containers share one key."""
         return "docker"
 
+    @classmethod
+    def exec_command(cls, container: str) -> tuple[str, ...]:
+        """Return the ``docker exec`` command for one container."""
+        return ("docker", "exec", container)
+
     def output_query(self, pids: Sequence[int], container: str, lines: int) -> tuple[str, ...]:
         """Return the command that prints the end of the container's log."""
         return ("docker", "logs", f"--tail={lines}", container) if container else ()
@@ -88,7 +93,8 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
         project = ("docker", "compose", "-p", self.project)
         return shlex.join((*project, "logs", f"--tail={RECENT_LOG_LINES}", self.service))
 
-    def replica_line(self, verb: str, replica: str) -> str:
+    @classmethod
+    def replica_line(cls, verb: str, replica: str) -> str:
         """Return the command for one container."""
         return f"docker {verb} {replica}"
 

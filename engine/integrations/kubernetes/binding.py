@@ -2,9 +2,11 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from typing import ClassVar, Literal
 
-from engine.core.types import Action, RestartService, SetParameter
+from engine.changes.model import Change
+from engine.core.types import Action, ChangeKind, RestartService, SetParameter
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.names import MaxReplicas, check_name
 
@@ -67,6 +69,11 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         return self.namespace
 
     @property
+    def cluster_command(self) -> tuple[str, ...]:
+        """The ``kubectl`` command for this cluster and namespace."""
+        return self.kubectl
+
+    @property
     def is_job(self) -> bool:
         """Whether the workload is a Job or CronJob, which the swarm never starts."""
         return self.kind in {"CronJob", "Job"}
@@ -121,6 +128,11 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         if self.is_job or self.kind == "DaemonSet":
             return self.start_line
         return shlex.join((*self.kubectl, "scale", self.workload, "--replicas=1"))
+
+    def revert_line(self, parts: Sequence[Change]) -> str:
+        """Return the ``helm rollback`` command that undoes ``parts``."""
+        commands = (it.undo_command for it in parts if it.record.kind is ChangeKind.HELM)
+        return next(filter(None, commands), "helm rollback to the revision before the change")
 
     def scale_line(self, action: SetParameter) -> str:
         """Return the ``kubectl scale`` command. It fails if the replica count was changed meanwhile."""

@@ -1,9 +1,11 @@
 """The binding of a service to a supervisord program. No I/O."""
 
 import shlex
+from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.changes.host.launch import HostService
+from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding
 
@@ -81,6 +83,12 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
             release_link=self.release_link,
             files=files,
         )
+
+    def activation_line(self, parts: Sequence[Change], *, has_definition: bool) -> str:
+        """Return a description of the restart, and of the update of a restored definition."""
+        if has_definition:
+            return f"supervisord rereads the definition of {self.program} and restarts it"
+        return super().activation_line(parts, has_definition=has_definition)
 
     def line_for(self, action: Action) -> str:
         """Return a description of ``action`` for display.

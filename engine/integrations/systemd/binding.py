@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from engine.changes.host.launch import HostService
+from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.integrations.systemd.logs import recent_journal_line
 from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of
@@ -101,6 +102,26 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
         """Return the command that prints the journal of the processes since the boot."""
         options = ("--boot", "--quiet", "--output=cat", f"--lines={lines}")
         return ("journalctl", *options, *(f"_PID={it}" for it in pids))
+
+    @property
+    def reload_line(self) -> str:
+        """The ``systemctl`` command that reloads the unit."""
+        return shlex.join((*self.systemctl, "reload", self.unit))
+
+    def activation_line(self, parts: Sequence[Change], *, has_definition: bool) -> str:
+        """Return a reload if that is enough for all ``parts``, and otherwise a restart."""
+        restart = super().activation_line(parts, has_definition=has_definition)
+        reload = shlex.join((*self.systemctl, "reload-or-restart", self.unit))
+        steps = [it.undo_step for it in parts]
+        if any(it is not None and not it.is_reloadable for it in steps):
+            line = restart
+        elif steps and all(steps):
+            not_root = "" if self.user else " or the actuator is not root"
+            line = f"{reload} (a restart if the unit is down{not_root})"
+        else:
+            line = f"{restart} (a reload if that is enough)"
+        reread = shlex.join((*self.systemctl, "daemon-reload"))
+        return f"{reread}; {line}" if has_definition else line
 
     def line_for(self, action: Action) -> str:
         """Return the shell commands for ``action``."""

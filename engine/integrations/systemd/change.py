@@ -12,10 +12,11 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError, CompletedTool
 
-__all__ = ["activate", "change", "reload", "reload_unit_files"]
+__all__ = ["activate", "can_reload", "change", "reload", "reload_only", "reload_unit_files"]
 
 RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
+RELOAD_TIMEOUT_S = 60.0
 _DENIED = ("access denied", "authentication required", "permission denied", "not permitted")
 
 
@@ -67,6 +68,18 @@ async def activate(
 async def reload(binding: Systemd, effect: ActionContext) -> str:
     """Reload a unit, or restart it if it cannot reload. Return the failure reason, or an empty string."""
     return (await _systemctl(binding, "reload-or-restart", effect.begun)).why
+
+
+async def can_reload(binding: Systemd) -> bool:
+    """Check whether a unit has a command or a signal for reloads."""
+    query = (*binding.systemctl, "show", "--property=CanReload", binding.unit)
+    return (await tools.tool_stdout(query)).strip() == "CanReload=yes"
+
+
+async def reload_only(binding: Systemd, effect: ActionContext) -> str:
+    """Reload a unit, and never restart it. Return the failure reason, or an empty string."""
+    argv = (*binding.systemctl, "--no-ask-password", "reload", binding.unit)
+    return (await tools.run(argv, RELOAD_TIMEOUT_S, effect.begun)).why
 
 
 async def reload_unit_files(binding: Systemd) -> str:

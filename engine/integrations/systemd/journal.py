@@ -2,10 +2,11 @@
 
 import re
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 
 from engine.core.clock import Clock
-from engine.integrations.systemd.logs import journalctl
+from engine.integrations.systemd.logs import journalctl, recent_journal_line
 from engine.telemetry.log_commands import MAX_WAITING, CommandLog, LogOpener
 
 _UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
@@ -60,3 +61,27 @@ class JournalUnit:
     def poll(self) -> list[bytes]:
         """Return the complete lines received since the last poll."""
         return self._journal.of(self._unit)
+
+
+class UnitsJournal:
+    """The journal of the system's units or of one user's units."""
+
+    def __init__(self, units: Sequence[str], is_user: bool, uid: int | None) -> None:
+        self._units, self._is_user, self._uid = units, is_user, uid
+        self.argv = journalctl(units, user=is_user, uid=uid)
+
+    def recent_line(self, unit: str, lines: int) -> str:
+        """Return the ``journalctl`` command for the end of a unit's journal."""
+        return recent_journal_line(unit, lines, user=self._is_user, uid=self._uid)
+
+    def follow(
+        self, clock: Clock, opened: LogOpener | None
+    ) -> tuple[CommandLog, Callable[[str], JournalUnit]]:
+        """Return the one command for all units, and a function that returns a unit's lines."""
+        follower = JournalFollower(
+            self._units, clock, user=self._is_user, opened=opened, uid=self._uid
+        )
+        return follower.command, partial(JournalUnit, follower)
+
+
+JOURNAL = UnitsJournal

@@ -10,9 +10,9 @@ from engine.changes.host.servers import Server, options_in, server_of
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.host.processes import proc_link, proc_text, process_tree
 from engine.host.users import process_user
-from engine.integrations.systemd.binding import Systemd
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
+from engine.platforms.registry import change_module
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.restore.validation import passes_test
@@ -28,10 +28,11 @@ class _ServerProcess(NamedTuple):
 
 
 class Reload:
-    """The reload of one service: by ``systemctl reload``, or else by the server's own signal."""
+    """The reload of one service: by its orchestrator, or else by the server's own signal."""
 
     def __init__(self, binding: LocalBinding, target: ServiceTarget, files: ServiceFiles) -> None:
-        self._unit = binding if isinstance(binding, Systemd) else None
+        self._binding = binding
+        self._manager = change_module(binding) if binding.reload_line else None
         self._target = target
         self.files = files
 
@@ -46,21 +47,19 @@ class Reload:
             raise ActionRefusedError(
                 f"a reload would activate the edit of {self.files.unloaded[0]}. Finish or revert it"
             )
-        if self._unit is None:
+        if self._manager is None:
             self._signalled()
-        else:
-            query = (*self._unit.systemctl, "show", "--property=CanReload", self._unit.unit)
-            if (await tools.tool_stdout(query)).strip() != "CanReload=yes":
-                raise ActionRefusedError(f"the unit of {name} cannot reload. Restart it yourself")
+        elif not await self._manager.can_reload(self._binding):
+            noun = self._binding.definition_noun or "definition"
+            raise ActionRefusedError(f"the {noun} of {name} cannot reload. Restart it yourself")
         for command in self._tests():
             if not await self._passes(command):
                 raise ActionRefusedError(f"the configuration of {name} fails the server's own test")
 
     async def apply(self, context: ActionContext) -> str:
         """Reload the service. Return the reason for a failure, or an empty string."""
-        if self._unit is not None:
-            argv = (*self._unit.systemctl, "--no-ask-password", "reload", self._unit.unit)
-            return (await tools.run(argv, TIMEOUT_S, context.begun)).why
+        if self._manager is not None:
+            return await self._manager.reload_only(self._binding, context)
         for it in self._signalled():
             os.kill(it.pid, signal.Signals[it.server.reload_signal])
         return ""
@@ -74,7 +73,7 @@ class Reload:
         if user is None:
             raise ActionRefusedError(f"{self._target.name} is not running")
         return await asyncio.to_thread(
-            passes_test, command, user, self.files.validated, TIMEOUT_S, self._unit
+            passes_test, command, user, self.files.validated, TIMEOUT_S, self._binding
         )
 
     def _signalled(self) -> list[_ServerProcess]:
@@ -88,13 +87,14 @@ class Reload:
 
     def _tests(self) -> list[tuple[str, ...]]:
         if not self._target.containers:
-            if self._unit is None and not self.files.validate:
+            if self._manager is None and not self.files.validate:
                 raise ActionRefusedError(
                     f"the configuration of {self._target.name} cannot be tested"
                 )
             return [self.files.validate] if self.files.validate else []
+        enter = self._binding.exec_command
         return [
-            ("docker", "exec", container, it.program, *it.server.check, *_path_options(it))
+            (*enter(container), it.program, *it.server.check, *_path_options(it))
             for container, it in zip(self._target.containers, self._signalled(), strict=True)
         ]
 

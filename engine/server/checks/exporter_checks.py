@@ -20,8 +20,7 @@ from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.net.url_passwords import mask_url_passwords
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.remediation.resources.bindings import on_this_machine
+from engine.remediation.resources.bindings import LocalBinding, on_this_machine
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import LATE_SAMPLES, LiveReading
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
@@ -65,8 +64,8 @@ def service_names(manifest: Manifest, settings: EngineSettings) -> ServiceNames:
     names = ServiceNames.of(manifest.service)
     names.environments = EnvironmentFilter(settings.environment)
     for service, binding in settings.resources.items():
-        if isinstance(binding, Kubernetes):
-            names.set_namespace(service, binding.namespace)
+        if isinstance(binding, LocalBinding) and binding.cluster_namespace:
+            names.set_namespace(service, binding.cluster_namespace)
     return names
 
 

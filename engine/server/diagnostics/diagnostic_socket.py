@@ -7,9 +7,8 @@ and database sessions that its checks have read.
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +17,7 @@ import structlog
 
 from engine.checks.collector import CheckUnavailableError, Collector
 from engine.config.loader import settings_of
+from engine.core.integrations import ExtensionPoint
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.socket_file import call_socket, serve_socket
@@ -37,11 +37,9 @@ from engine.stream.queries import (
 
 if TYPE_CHECKING:
     from engine.checks.evidence.model import EvidenceSnapshot
-    from engine.integrations.kubernetes.binding import Kubernetes
 
 TIMEOUT_S = 25.0
 """Time limit of one query, including its wait for a turn. The engine gives up after 30 s."""
-KUBECTL_TIMEOUT_S = 15.0
 SNAPSHOT_INTERVAL_S = 5.0
 """Minimum time between two snapshots. Stack tools can pause the monitored processes briefly."""
 MAX_WAITING = 8
@@ -59,16 +57,17 @@ ActuatorQuery = (
     | InventoryQuery
 )
 
+OBJECT_QUERIES = ExtensionPoint[Callable[[Any, Sequence[object]], Awaitable[Diagnostics]]](
+    "object_query"
+)
+"""How a platform lists its own objects. The tag of its query is the name of its integration."""
+
 log = structlog.get_logger()
 
 
 class _Reply(msgspec.Struct, frozen=True):
     result: Diagnostics = Diagnostics()
     error: str = ""
-
-
-class _ObjectList(msgspec.Struct):
-    items: list[dict[str, Any]] = []
 
 
 class MachineReader:
@@ -114,7 +113,7 @@ class MachineReader:
             if isinstance(query, SnapshotQuery):
                 found = await self._snapshot(query)
             elif isinstance(query, KubernetesQuery):
-                found = await _kubernetes(self._paths, query)
+                found = await _objects(self._paths, query)
             elif isinstance(query, RequestsQuery):
                 found = await run_in_daemon_thread(_requests, self._collectors(), query)
             elif isinstance(query, WalkQuery | HopQuery):
@@ -199,64 +198,14 @@ def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnost
     return Diagnostics(tuple(lines), tuple(missing))
 
 
-async def _kubernetes(paths: DataPaths, query: KubernetesQuery) -> Diagnostics:
-    """List the queried objects. No text of the query becomes an argument of ``kubectl``."""
-    from engine.integrations.kubernetes import object_text
-    from engine.platforms import tools
-    from engine.platforms.observed_state import StateUnavailableError
-
-    if query.kind not in object_text.KINDS:
-        raise QueryFailed(f"this kind cannot be read; use one of: {', '.join(object_text.KINDS)}")
-    binding = _binding_of(paths, query.namespace)
-    command = (*binding.kubectl, "get", object_text.KINDS[query.kind], "--output=json")
-    try:
-        printed = await tools.tool_stdout(command, KUBECTL_TIMEOUT_S)
-    except StateUnavailableError as error:
-        raise QueryFailed(f"{query.kind} cannot be listed: {error}") from None
-    # A large namespace takes seconds, and the actuator must stay responsive.
-    return await asyncio.to_thread(_describe_objects, printed, query, binding.namespace)
-
-
-def _describe_objects(printed: str, query: KubernetesQuery, namespace: str) -> Diagnostics:
-    from engine.integrations.kubernetes import object_text
-    from engine.telemetry.log_redaction import redact_configuration
-
-    objects = msgspec.json.decode(printed, type=_ObjectList).items
-    names = [str(it.get("metadata", {}).get("name")) for it in objects]
-    limit = object_text.MAX_LISTED
-    if query.kind == "events":
-        found = object_text.list_events(objects, query.name)
-    elif query.name in names:
-        one, limit = objects[names.index(query.name)], object_text.MAX_LINES
-        found = object_text.describe_object(one, log_lines=query.log_lines)
-    else:
-        matching = [it for it, name in zip(objects, names, strict=True) if query.name in name]
-        found = object_text.list_objects(matching)
-    lines = [redact_configuration(it) for it in islice(found, limit)]
-    if not lines:
-        named = " with this name" if query.name and objects else ""
-        lines = [f"There are no {query.kind}{named}."]
-    missing = (f"Only the first {limit} lines are shown.",) if len(lines) == limit else ()
-    where = "the cluster" if query.kind == "nodes" else f"namespace {namespace}"
-    return Diagnostics((f"{query.kind} of {where}:", *lines), missing)
-
-
-def _binding_of(paths: DataPaths, namespace: str) -> "Kubernetes":
-    """Return a workload of the monitored namespace that a query names, or of the only one."""
-    from engine.integrations.kubernetes.binding import Kubernetes
-
-    settings = settings_of(paths)
-    resources = settings.resources.values() if settings is not None else ()
-    found = {(it.context, it.namespace): it for it in resources if isinstance(it, Kubernetes)}
-    for config in settings.kubernetes if settings is not None else ():
-        found = {(config.context, it): config.binding(it) for it in config.namespaces} | found
-    if not found:
-        raise QueryFailed("no monitored service runs in Kubernetes")
-    has_clusters = len({context for context, _ in found}) > 1
-    by_name = {"/".join(key) if has_clusters else key[1]: it for key, it in found.items()}
-    if namespace in by_name or (not namespace and len(by_name) == 1):
-        return by_name[namespace or next(iter(by_name))]
-    raise QueryFailed(f"set namespace to a monitored one: {', '.join(by_name)}")
+async def _objects(paths: DataPaths, query: KubernetesQuery) -> Diagnostics:
+    """Pass the query to its platform, with a binding for each monitored service and namespace."""
+    settings, bindings = settings_of(paths), list[object]()
+    if settings is not None:
+        clusters = reversed(settings.kubernetes)
+        bindings += [config.binding(it) for config in clusters for it in config.namespaces]
+        bindings += settings.resources.values()
+    return await OBJECT_QUERIES.all[str(query.__struct_config__.tag)](query, bindings)
 
 
 def serve_diagnostic_socket(

@@ -13,7 +13,6 @@ from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuato
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, EnrolledRole, ServiceName
-from engine.integrations.kubernetes.binding import Kubernetes
 from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.remediation.user_actions import UserAction
@@ -104,7 +103,7 @@ class NodeRegistry:
         shared = [
             name
             for name, binding in self._bindings.get(node, {}).items()
-            if isinstance(binding, Kubernetes) or not isinstance(binding, LocalBinding)
+            if not isinstance(binding, LocalBinding) or binding.is_in_cluster
         ]
         self._duplicates.observe(node, status, now_ms, shared)
 

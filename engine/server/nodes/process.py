@@ -30,7 +30,6 @@ from engine.core.process.release import release_running
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AgentId, AuthorId
-from engine.integrations.kubernetes.binding import Kubernetes
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.journal import ActionJournal
@@ -241,9 +240,9 @@ async def _work(
                 stay = (it for it in seen.status.services if it.name in staying)
                 alone.status = FleetStatus(tuple(stay))
 
-        # Exclude Kubernetes services, whose pods may already have been started on another machine.
+        # Exclude a cluster's services, which may already have been started on another machine.
         here = on_this_machine(settings.resources).items()
-        staying = {name for name, bound in here if not isinstance(bound, Kubernetes)}
+        staying = {name for name, bound in here if not bound.is_in_cluster}
         work.append(alone.run(clock, lambda: actuator.fleet, lambda: actuator.is_frozen))
         sources = LiveTelemetrySources(
             *(settings, paths, 0, "place", see, clock),

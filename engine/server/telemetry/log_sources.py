@@ -17,10 +17,6 @@ from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
 from engine.core.io.service_files import open_service_file
 from engine.host import files
-from engine.integrations.docker.log_stream import DockerLogs
-from engine.integrations.docker.logs import docker_logs
-from engine.integrations.systemd.journal import JournalFollower, JournalUnit
-from engine.integrations.systemd.logs import journalctl, recent_journal_line
 from engine.platforms.accounts import account_of
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.observed_state import StateUnavailableError
@@ -38,6 +34,7 @@ from engine.telemetry.log_commands import (
     fixed_command,
 )
 from engine.telemetry.log_rotation import tail_of
+from engine.telemetry.platform_logs import CONTAINER_LOGS, JOURNALS
 from engine.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
 
 __all__ = ["LogSources"]
@@ -134,9 +131,10 @@ class LogSources:
         if log.unit:
             self._units[False, ""][_full_unit_name(log.unit)] = log.service
         elif log.container:
-            name, argv = f"of container {log.container}", docker_logs(log.container)
+            name = f"of container {log.container}"
+            argv, opener = next(iter(CONTAINER_LOGS.all.values()))(log.container)
             self._ask(name, log.service, argv, log.level)
-            self.openers[name] = DockerLogs().opener(log.container, argv)
+            self.openers[name] = opener
         else:
             argv = fixed_command(log.command)
             self._run(" ".join(log.command), log.service, argv, None, log.level, (log.service,))
@@ -176,21 +174,19 @@ class LogSources:
             return
         suffix = "" if uid is None else f" of user {uid}"
         name = f"user journal{suffix}" if user else "journal"
+        journal = next(iter(JOURNALS.all.values()))(tuple(units), user, uid)
         self.taps[name] = JournalTap(
             {
-                unit: self._access_stream(
-                    service, recent_journal_line(unit, 200, user=user, uid=uid)
-                )
+                unit: self._access_stream(service, journal.recent_line(unit, 200))
                 for unit, service in units.items()
             },
             LOG_PARSER.call,
         )
-        opened = self._share(name, journalctl(tuple(units), user=user, uid=uid))
-        journal = JournalFollower(tuple(units), self._clock, user=user, opened=opened, uid=uid)
-        self.commands.append(journal.command)
+        command, lines_of = journal.follow(self._clock, self._share(name, journal.argv))
+        self.commands.append(command)
         self.logs += [
             FollowedLog(
-                *(f"of {unit}{suffix}", service, LogFormat.JOURNALD, JournalUnit(journal, unit)),
+                *(f"of {unit}{suffix}", service, LogFormat.JOURNALD, lines_of(unit)),
                 self._levels.get(unit, ""),
             )
             for unit, service in units.items()
