@@ -5,10 +5,13 @@ connection. See https://docs.docker.com/reference/api/engine/ for the routes.
 """
 
 import asyncio
+import errno
+import os
 import time
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import asynccontextmanager, suppress
 from http import HTTPStatus
+from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlencode
 from weakref import WeakKeyDictionary
@@ -16,7 +19,10 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.host.effects import ConnectionTest
 from engine.host.identity import own_variable
+from engine.host.local import HOST, Endpoint
+from engine.host.processes import proc_path
 from engine.host.readings import reading
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
@@ -75,12 +81,9 @@ async def request(
         for name, it in (query or {}).items()
     }
     target = f"{path}?{urlencode(values)}" if values else path
-    head = f"{'GET' if body is None else 'POST'} {target} HTTP/1.0\r\nHost: docker\r\n"
-    if body is not None:
-        head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
     async with _connect(socket) if socket else _dial() as (reader, writer):
         # The connection stays open, because Docker cancels a request if it is half closed.
-        writer.write(f"{head}\r\n".encode() + (body or b""))
+        writer.write(_encode_request(target, body))
         try:
             status = int((await reader.readuntil(b"\r\n\r\n"))[9:12])
         except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError):
@@ -121,6 +124,38 @@ async def get(socket: str, path: str, query: Query, timeout_s: float = TIMEOUT_S
     if objection := output_size_error(text):
         raise OSError(objection)
     return text
+
+
+def get_pinned(
+    socket: Path, target: str, max_bytes: int, timeout_s: float, deadline: float
+) -> bytes:
+    """Return the body of any response to a GET request. This call blocks, and needs no event loop.
+
+    Another user may have chosen ``socket``, so it must not be a link, and it cannot be replaced
+    after that check. ``timeout_s`` limits each wait, and the monotonic ``deadline`` the whole response.
+
+    Raises:
+        OSError: Docker cannot be reached, or its response is too large or too slow.
+    """
+    handle, data = os.open(socket, os.O_PATH | os.O_NOFOLLOW), bytearray()
+    try:
+        endpoint = Endpoint(path=proc_path("self", f"fd/{handle}"))
+        with HOST.connect(ConnectionTest.STATUS_SOCKET, endpoint, timeout_s) as link:
+            link.sendall(_encode_request(target))
+            while part := link.recv(1 << 16):
+                data += part
+                if len(data) > max_bytes or time.monotonic() > deadline:
+                    raise OSError(errno.EMSGSIZE, "Docker's response is too large or too slow")
+    finally:
+        os.close(handle)
+    return bytes(data.partition(b"\r\n\r\n")[2])
+
+
+def _encode_request(target: str, body: bytes | None = None) -> bytes:
+    head = f"{'GET' if body is None else 'POST'} {target} HTTP/1.0\r\nHost: docker\r\n"
+    if body is not None:
+        head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
+    return f"{head}\r\n".encode() + (body or b"")
 
 
 async def read_body(reader: asyncio.StreamReader, max_bytes: int) -> bytes:

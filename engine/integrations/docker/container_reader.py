@@ -1,9 +1,6 @@
 """Reads the labels and addresses of containers, with read-only requests to Docker's socket."""
 
-import errno
-import os
 import re
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
@@ -13,12 +10,10 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.host.effects import ConnectionTest
 from engine.host.files import real_path
 from engine.host.identity import own_variable
-from engine.host.local import HOST, Endpoint
-from engine.host.processes import proc_path
 from engine.host.readings import reading
+from engine.integrations.docker import client
 from engine.topology.proxy.containers import TIMEOUT_S, ContainerAddresses, ContainerReader
 from engine.topology.proxy.directives import Container
 from engine.topology.proxy.model import Address
@@ -141,18 +136,8 @@ def _inspect(path: Path, container: str, deadline: float) -> _Inspected:
 
 def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:
     """Send a GET request to the socket at ``path``, which must not be a link, and decode the response."""
-    handle, data = os.open(path, os.O_PATH | os.O_NOFOLLOW), bytearray()
-    try:
-        endpoint = Endpoint(path=proc_path("self", f"fd/{handle}"))
-        with HOST.connect(ConnectionTest.STATUS_SOCKET, endpoint, TIMEOUT_S) as link:
-            link.sendall(f"GET {target} HTTP/1.0\r\nHost: docker\r\n\r\n".encode())
-            while part := link.recv(1 << 16):
-                data += part
-                if len(data) > MAX_RESPONSE_BYTES or time.monotonic() > deadline:
-                    raise OSError(errno.EMSGSIZE, "Docker's response is too large or too slow")
-    finally:
-        os.close(handle)
-    return bounded_json.read(bytes(data.partition(b"\r\n\r\n")[2]), kind, MAX_VALUES)
+    body = client.get_pinned(path, target, MAX_RESPONSE_BYTES, TIMEOUT_S, deadline)
+    return bounded_json.read(body, kind, MAX_VALUES)
 
 
 CONTAINER_READER = ContainerReader(_Listing, _addresses)
