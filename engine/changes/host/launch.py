@@ -2,9 +2,11 @@
 
 import re
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 import msgspec
+
+from engine.core.integrations import ExtensionPoint
 
 MAX_WORDS = 256
 """Maximum number of words that are examined in one command."""
@@ -13,11 +15,12 @@ _ASSIGNMENT = re.compile(r"^[ \t]*(?:export[ \t]+)?([A-Za-z_]\w*)[ \t]*=(.*)$", 
 _NAME = re.compile(r"[A-Za-z_]\w*")
 _VOLATILE = re.compile(
     r"_|PWD|OLDPWD|SHLVL|TERM\w*|COLORTERM|COLUMNS|LINES|DISPLAY|MAIL|STY|WINDOW\w*|LS_COLORS|PS\d"
-    r"|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|MAINPID|TRACEPARENT|TRACESTATE"
-    r"|(?:SYSTEMD|LISTEN|WATCHDOG|MEMORY_PRESSURE|MONITOR|TRIGGER|SUPERVISOR|SSH|SUDO|XDG|DBUS"
-    r"|TMUX|LC|PM2|pm)(?:_\w*)?|\w*(?:PID|_FDS?|_SESSION_ID|_INSTANCE_ID|_STARTED|_TIMESTAMP)"
+    r"|TRACEPARENT|TRACESTATE|NODE_UNIQUE_ID|(?:SSH|SUDO|XDG|DBUS|TMUX|LC)(?:_\w*)?"
+    r"|\w*(?:PID|_FDS?|_SESSION_ID|_INSTANCE_ID|_STARTED|_TIMESTAMP)"
 )
 """Variables that differ between two starts, or between the shells from which people start a service."""
+MANAGER_VARIABLES = ExtensionPoint[Callable[[Collection[str]], Iterable[str]]]("variables")
+"""Each selects, among the names of a process's variables, those that a manager adds for its own use."""
 
 
 class HostService(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,11 +84,11 @@ def process_variables(environ: str) -> dict[str, str] | None:
     entries = [it.partition("=") for it in environ.removesuffix("\0").split("\0")]
     if not _NAME.fullmatch(entries[0][0]) or not all(it[1] for it in entries):
         return None
-    if any(name == "pm_id" for name, _, _ in entries):
-        # PM2 passes its own bookkeeping, such as restart_time, in variables with lower-case names.
-        entries = [it for it in entries if it[0].isupper() and it[0] != "NODE_APP_INSTANCE"]
-    entries = [it for it in entries if it[0] not in ("NODE_UNIQUE_ID", "pm2_env")]
-    return {name: value for name, _, value in entries if not _VOLATILE.fullmatch(name)}
+    found = {name: value for name, _, value in entries}
+    own = {name for added in MANAGER_VARIABLES.all.values() for name in added(found)}
+    return {
+        name: it for name, it in found.items() if not (name in own or _VOLATILE.fullmatch(name))
+    }
 
 
 def format_variables(variables: Mapping[str, str]) -> bytes:

@@ -56,6 +56,10 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     """The name of the signal that makes the main process reload its configuration."""
     reload_options: tuple[str, ...] = ()
     """The signal has that effect only if the server was started with one of these, if there are any."""
+    can_run_php: bool = False
+    """Whether the server runs the PHP scripts in its document roots itself, unless it passes them on."""
+    packaged_check: str = ""
+    """The script that checks the configuration instead of a program in ``/usr/sbin``, if it is installed."""
 
 
 SERVERS = ExtensionPoint[Server]("server")

@@ -14,4 +14,7 @@ SERVER = Server(
     is_web_server=True,
     entry_points={"httpd-foreground": "httpd", "apache2-foreground": "apache2ctl"},
     reload_signal="SIGUSR1",
+    can_run_php=True,
+    # On Debian, only this script sets the variables that the configuration uses.
+    packaged_check="apachectl",
 )

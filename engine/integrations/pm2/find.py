@@ -8,7 +8,6 @@ from pathlib import Path
 
 import msgspec
 
-from engine.changes.host.unit_files import parse_unit
 from engine.core.io.service_files import read_end
 from engine.core.lifecycle import OrchestratorPhase
 from engine.host import files
@@ -27,6 +26,7 @@ from engine.integrations.pm2.state import (
     application_state,
     in_namespace,
 )
+from engine.integrations.systemd.unit_files import parse_unit
 from engine.platforms.accounts import account_of, user_name
 from engine.platforms.discovered import (
     DiscoveredLog,

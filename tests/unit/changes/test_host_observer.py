@@ -13,13 +13,13 @@ import pytest
 
 from engine.changes.diffs import summary_of
 from engine.changes.host.launch import HostService
+from engine.changes.ini_sections import replace_section
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader
 from engine.changes.read.host import scan
 from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.settings import ChangesConfig
-from engine.changes.supervisor_files import replace_section
 from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.prometheus_metrics import Metrics

@@ -235,9 +235,8 @@ def server_check(
     server: Server, program: str, words: Sequence[str], directory: str, user: str
 ) -> tuple[str, ...]:
     """Return the command that checks a server's configuration as the server's ``user``, if there is one."""
-    if server.name == "apache" and program.startswith("/usr/sbin/"):
-        # On Debian, only this script sets the variables that the configuration uses.
-        program = find_program("apachectl") or program
+    if server.packaged_check and program.startswith("/usr/sbin/"):
+        program = find_program(server.packaged_check) or program
     program = find_program(program)
     if not server.check or not program:
         return ()

@@ -3,7 +3,6 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from engine.changes.host.launch import HostService
-from engine.changes.host.unit_files import SYSTEM_DIRECTORIES
 from engine.changes.observer import Observer, Part, PartsReading
 from engine.changes.read.files import FileReader
 from engine.changes.read.host.code import CodeReader
@@ -31,7 +30,7 @@ class HostObserver(Observer):
     def __init__(
         self,
         services: Mapping[str, HostService],
-        unit_directories: Sequence[str] = SYSTEM_DIRECTORIES,
+        unit_directories: Sequence[str] | None = None,
         copies: ProgramCopies | None = None,
     ) -> None:
         """Without ``copies``, a replaced executable is recorded but cannot be restored."""

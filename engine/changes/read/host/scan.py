@@ -26,6 +26,7 @@ from engine.changes.host.references import absolute, is_within
 from engine.changes.host.releases import CODE_SUFFIXES, is_application_directory, is_system_path
 from engine.changes.host.servers import Loading, Server, is_general_program, server_of
 from engine.changes.host.sqlite_format import database_names
+from engine.changes.ini_sections import sections_of
 from engine.changes.observer import ContentFormat, Part, WriteAccess
 from engine.changes.read.files import digest_text, ownership_of, real_path, user_name
 from engine.changes.read.host import git, releases
@@ -36,7 +37,12 @@ from engine.changes.read.host.configuration import (
     find_program,
     server_check,
 )
-from engine.changes.read.host.definitions import Definition, manager_user, read_program, read_unit
+from engine.changes.read.host.definitions import (
+    SERVICE_MANAGERS,
+    Definition,
+    manager_of,
+    manager_user,
+)
 from engine.changes.read.host.dpkg import configuration_files
 from engine.changes.read.host.path_origins import PathOrigins
 from engine.changes.read.host.processes import (
@@ -52,7 +58,6 @@ from engine.changes.read.host.proxies import ProxyLaunch, ProxySearch, proxy_of
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.changes.store.program_copies import ProgramCopies
-from engine.changes.supervisor_files import sections_of
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION
 from engine.core.types import ChangeKind
 from engine.host.as_user import holds_for, is_other
@@ -71,7 +76,10 @@ PROCESS_VARIABLES = "process environment"
 REPLACE_WAIT_S = 0.1
 """An editor that replaces a file leaves it missing for less than this."""
 _FILE_KINDS = (ChangeKind.CONFIG, ChangeKind.ENVIRONMENT, ChangeKind.UNIT, ChangeKind.CERTIFICATE)
-_VENDOR_DIRECTORIES = ("/usr/lib/", "/lib/", "/usr/share/", "/run/systemd/gen", "/run/systemd/tran")
+_VENDOR_DIRECTORIES = (
+    *("/usr/lib/", "/lib/", "/usr/share/"),
+    *(path for it in SERVICE_MANAGERS.all.values() for path in it.generated_paths),
+)
 """Files in these directories come from a package or a generator, and are not restored."""
 
 
@@ -137,7 +145,7 @@ class ServiceScan:
 
     def run(
         self,
-        unit_directories: Sequence[str],
+        unit_directories: Sequence[str] | None,
         php_roots: Sequence[str],
         root_choosers: Mapping[str, User] | None = None,
     ) -> None:
@@ -156,7 +164,7 @@ class ServiceScan:
 
     def _read_everything(
         self,
-        unit_directories: Sequence[str],
+        unit_directories: Sequence[str] | None,
         php_roots: Sequence[str],
         root_choosers: Mapping[str, User],
     ) -> None:
@@ -166,7 +174,7 @@ class ServiceScan:
         roots = (
             list(self.search.document_roots) if self.server and self.server.is_web_server else []
         )
-        if self.server and self.server.name == "apache" and not self.search.passes_to_php:
+        if self.server and self.server.can_run_php and not self.search.passes_to_php:
             php_roots = roots
         directories = self._application_directories()
         for directory in directories:
@@ -245,13 +253,11 @@ class ServiceScan:
                     part = replace(part, is_read_only=True)
         return replace(part, restore=restore)
 
-    def _read_launch(self, unit_directories: Sequence[str]) -> None:
+    def _read_launch(self, unit_directories: Sequence[str] | None) -> None:
         memory = self._memory
-        if self._service.unit:
-            memory.definition = read_unit(self._service, self.paths, unit_directories)
-        elif self._service.program:
-            memory.definition = read_program(
-                self._service, self.pids, self.paths, memory.definition
+        if manager := manager_of(self._service):
+            memory.definition = manager.read_definition(
+                self._service, self.pids, self.paths, memory.definition, unit_directories
             )
         if running := program_processes(self.pids):
             memory.processes = running

@@ -1,4 +1,4 @@
-"""The sections of supervisord's configuration files. No I/O."""
+"""The options and programs in supervisord's configuration files. No I/O."""
 
 import posixpath
 import re
@@ -6,23 +6,10 @@ from collections.abc import Collection, Mapping
 
 from engine.changes.host.launch import Launch, split_words
 
-_HEADER = re.compile(r"^\[([^\]\n]+)\]", re.MULTILINE)
 _OPTION = re.compile(r"^(\w+)[ \t]*[=:](.*(?:\n[ \t]+\S.*)*)", re.MULTILINE)
 _COMMENT = re.compile(r"^[ \t]*[;#].*\n?|[ \t][;#].*", re.MULTILINE)
 _ASSIGNMENT = re.compile(r"""(\w+)=("[^"]*"|'[^']*'|[^,\s]*)""")
 _PROGRAM_TYPES = ("program", "fcgi-program", "eventlistener")
-
-
-def sections_of(text: str) -> dict[str, str]:
-    """Return the text of each section by name, without the blank lines and comments that follow it."""
-    return {name: text[start:end] for name, (start, end) in _spans(text).items()}
-
-
-def replace_section(text: str, section: str, content: str) -> str:
-    """Return a file's text with one section replaced by ``content``, or added if it is missing."""
-    if span := _spans(text).get(section):
-        return text[: span[0]] + content + text[span[1] :]
-    return f"{text}\n{content}\n"
 
 
 def options_of(section: str, path: str, names: Mapping[str, str] | None = None) -> dict[str, str]:
@@ -55,15 +42,3 @@ def parse_program(name: str, section: str, path: str) -> Launch:
         user=options.get("user", ""),
         variables={key: value.strip("'\"") for key, value in assignments},
     )
-
-
-def _spans(text: str) -> dict[str, tuple[int, int]]:
-    headers = list(_HEADER.finditer(text))
-    ends = [*(it.start() for it in headers[1:]), len(text)]
-    spans: dict[str, tuple[int, int]] = {}
-    for header, end in zip(headers, ends, strict=False):
-        lines = text[header.start() : end].split("\n")
-        while lines[-1].strip()[:1] in ("", ";", "#"):
-            lines.pop()
-        spans[header[1].strip()] = (header.start(), header.start() + len("\n".join(lines)))
-    return spans
