@@ -15,7 +15,6 @@ from engine.walk.read.platforms import (
     OutputLine,
     WalkPlatform,
     query_tool,
-    tool_output,
 )
 
 MAX_CONTAINERS, MAX_START_LINES = 2, 50
@@ -25,7 +24,11 @@ _PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}
 class DockerWalk(WalkPlatform):
     """Answers the questions about containers and Compose services."""
 
-    _is_answering = True
+    def __init__(self, failures: dict[str, str]) -> None:
+        super().__init__(failures)
+        self._is_answering = self._can_inspect = True
+        self._inspected: dict[tuple[str, str], str] = {}
+        """The answers by container and template. A walk asks for each definition several times."""
 
     @classmethod
     def describe(cls, service: WalkedService, resource: Mapping[str, str]) -> WalkedService:
@@ -85,7 +88,14 @@ class DockerWalk(WalkPlatform):
     def _inspect_stopped(self, service: WalkedService, template: str) -> str:
         if service.pids or not (service.containers and self._is_answering):
             return ""
-        return tool_output("docker", "inspect", f"--format={template}", "--", service.containers[0])
+        key = (service.containers[0], template)
+        if key not in self._inspected and self._can_inspect:
+            try:
+                shown = query_tool("docker", "inspect", f"--format={template}", "--", key[0])
+                self._inspected[key] = shown.stdout.decode(errors="replace")
+            except OSError:
+                self._can_inspect = False  # Each further call would wait as long.
+        return self._inspected.get(key, "")
 
     def unfreeze_command(self, service: WalkedService, group: str) -> str:
         is_own = service.containers and not group.endswith(".slice")
