@@ -4,6 +4,7 @@ import re
 from fnmatch import fnmatchcase
 
 from engine.changes.machine.subjects import JOB_FILES, USER_CRONTABS
+from engine.changes.machine.system_files import SYSTEM_FILES
 from engine.core.secret_forms import MASK
 
 _OPERATORS = frozenset({"&&", "||", "|", ";"})
@@ -30,8 +31,10 @@ def without_arguments(path: str, line: str) -> str:
 def _before_command(path: str) -> str:
     """Return the pattern of the text before a command in the file ``path``, or "" if it has no jobs."""
     schedule = r"(?:@\w+|[\d*~]\S*(?: \S+){4}) "
-    if path.startswith("/etc/systemd/system/"):
-        return r"Exec\w+ ?= ?"
+    for files in SYSTEM_FILES.all.values():
+        for directory, pattern in files.before_command.items():
+            if path.startswith(directory):
+                return pattern
     if path == "/etc/anacrontab":
         return r"[@\d]\w* \S+ \S+ "
     if any(fnmatchcase(path, it) for it in USER_CRONTABS):

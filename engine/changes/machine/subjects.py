@@ -1,5 +1,7 @@
 """The subjects that are compared on a machine, and the files that belong to each. No I/O."""
 
+from engine.changes.machine.system_files import SYSTEM_FILES
+
 HOST = "@host"
 """Stands for the service in a change of a machine. Such a change is not judged or put in the ledger."""
 
@@ -14,9 +16,7 @@ RESOLVER_FILES = (
     "/etc/hosts",
     "/etc/resolv.conf",
     "/etc/nsswitch.conf",
-    "/etc/systemd/resolved.conf",
-    "/etc/systemd/resolved.conf.d/*.conf",
-    "/run/systemd/resolve/resolv.conf",
+    *(path for it in SYSTEM_FILES.all.values() for path in it.resolver),
 )
 USER_CRONTABS = ("/var/spool/cron/crontabs/*", "/var/spool/cron/*")
 CRON_SCRIPTS = tuple(f"/etc/cron.{it}/*" for it in ("hourly", "daily", "weekly", "monthly"))
@@ -26,9 +26,7 @@ JOB_FILES = (
     "/etc/cron.d/*",
     *CRON_SCRIPTS,
     *USER_CRONTABS,
-    "/etc/systemd/system/*.timer",
-    "/etc/systemd/system/*.timer.d/*.conf",
-    "/etc/systemd/system/timers.target.wants/*.timer",
+    *(path for it in SYSTEM_FILES.all.values() for path in it.jobs),
 )
 PACKAGE_DIRECTORIES = (
     "/usr/lib*/python3*/*-packages",

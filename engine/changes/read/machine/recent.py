@@ -13,6 +13,7 @@ from engine.changes.machine.recent import (
     newest_changes,
     package_runs,
 )
+from engine.changes.machine.system_files import SYSTEM_FILES
 from engine.changes.read.machine.listing import FileSearch
 from engine.host.files import read_regular
 
@@ -33,9 +34,7 @@ _FILES = {
         "/etc/sysconfig/nftables.conf",
     ),
     subjects.SCHEDULED_JOBS: subjects.JOB_FILES,
-    "unit files": tuple(
-        f"/etc/systemd/system/*.{it}" for it in ("service", "socket", "mount", "service.d/*.conf")
-    ),
+    **{name: files for it in SYSTEM_FILES.all.values() for name, files in it.definitions.items()},
 }
 
 

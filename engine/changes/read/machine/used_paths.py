@@ -7,6 +7,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from engine.changes.machine.permissions import ENTER, READ, WRITE
+from engine.changes.machine.system_files import SYSTEM_FILES
 from engine.changes.read.files import real_path
 from engine.checks.collector import ServiceTarget
 from engine.checks.host.disks import mount_of
@@ -21,7 +22,11 @@ MAX_DESCRIPTORS = 256
 """For each process."""
 MAX_OPEN_FILES = 24
 """For each service. Those with the shortest paths are kept, because a database has thousands."""
-_UNWATCHED = (*kernel.VIRTUAL_PATHS, "/run/user/", "/run/systemd/")
+_UNWATCHED = (
+    *kernel.VIRTUAL_PATHS,
+    "/run/user/",
+    *(path for it in SYSTEM_FILES.all.values() for path in it.state_directories),
+)
 
 
 class Need(NamedTuple):
