@@ -104,6 +104,8 @@ def test_only_the_modules_of_fixes_can_change_a_service():
         f"{MANAGERS}docker/read.py": ["stop", "start", "stop", "pause", "unpause"],
         f"{MANAGERS}kubernetes/find.py": ["patch"],
         f"{MANAGERS}supervisord/read.py": ["start"],
+        # This is a command that a walk only suggests.
+        f"{MANAGERS}docker/walk.py": ["unpause"],
         # This module also passes an executor's action to its orchestrator.
         "engine/remediation/resources/sources.py": ["engine.platforms.registry.change_module"],
     }

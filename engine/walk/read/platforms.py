@@ -108,7 +108,7 @@ class WalkPlatform:
         return None
 
     def unusable_paths(self, service: WalkedService, lines: Sequence[str]) -> Sequence[UnitPath]:
-        """Return the paths that a service's definition requires in vain. ``lines`` are of its last start."""
+        """Return the paths that a service's definition requires and cannot use. ``lines`` are of its last start."""
         return ()
 
     def restrictions(self, service: WalkedService) -> Sequence[str]:
@@ -124,7 +124,7 @@ class WalkPlatform:
         return access_repair(read_barriers(pid, user, socket, {}), "", f"{server.name} {socket}")
 
     def unfreeze_command(self, service: WalkedService, group: str) -> str:
-        """Return the command that thaws a cgroup of any service, if this platform has frozen it."""
+        """Return the command that unfreezes a cgroup of any service, if this platform has frozen it."""
         return ""
 
     @contextmanager
