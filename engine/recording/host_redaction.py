@@ -187,6 +187,8 @@ def _without_values(text: str, _name: str) -> str:
 def _without(line: str, name: str, secret: str) -> str:
     if name == "://":
         return line.replace(f":{secret}@", f":{MASK}@").replace(f"//{secret}@", f"//{MASK}@")
+    if name and f"{name}{secret}" in line and secret.startswith("/"):
+        return line  # This is a path through a directory such as "private".
     start = line.find(name) + len(name) if name in line else 0
     return line[:start] + line[start:].replace(secret, MASK, 1)
 

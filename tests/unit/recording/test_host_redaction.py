@@ -70,7 +70,7 @@ def test_the_values_of_variables_and_headers_are_masked_by_their_names():
 
 
 def test_a_private_key_and_a_file_of_secrets_lose_their_content():
-    key = "-----BEGIN PRIVATE KEY-----\nabcd\nefgh\n-----END PRIVATE KEY-----\n"
+    key = "-----BEGIN {0}-----\nabcd\nefgh\n-----END {0}-----\n".format("PRIVATE KEY")
 
     assert b"abcd" not in redacted(key.encode())[0]
     assert redacted(b"sunshine\n", path="/run/secrets/db_password") == [b"<secret>\n"]
@@ -84,6 +84,7 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
         '{"MESSAGE": "FATAL: password authentication failed for user shop"}\n',
         "PWD=/srv/shop\0Before=ask-password.service shop.service\0",
         'error: password authentication failed for user "shop"\n    at parse (/srv/a.js:1:2) {\n',
+        "mailbox_transport = lmtp:unix:private/dovecot-lmtp\n",
         "Id=getty@tty1.service\nPrivateTmp=yes\nAfter=postgresql@15-main.service\n",
         f"-----BEGIN CERTIFICATE-----\n{'MIIBx9Qz7Kp2' * 5}\n-----END CERTIFICATE-----\n",
         "\udcff\udcfe binary",
