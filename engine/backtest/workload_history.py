@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from engine.backtest.fleet_history import NODE_LOST
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import listed
+from engine.telemetry.metric_conventions import all_of, conventions
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Sample
 from engine.telemetry.promql.exporters.base import ExporterChecks, FleetView, either, formula
-from engine.telemetry.promql.exporters.containers import RESTARTS
 from engine.telemetry.promql.exporters.hosts import NodeChecks, machine_names
 from engine.telemetry.promql.naming import short_host
 from engine.telemetry.promql.syntax import WINDOW, tagged
@@ -19,8 +19,8 @@ __all__ = ["RESTARTED", "SCALED", "LostNodeChecks", "workload_events_query"]
 
 RESTARTED, SCALED = "restarted", "scaled"
 """The signals of ``workload_events_query``."""
-_READY, _PODS = "kube_node_status_condition", "kube_pod_info"
-_WANTED = ("kube_deployment_spec_replicas", "kube_statefulset_replicas")
+_PODS = all_of(lambda it: it.placement_metrics)
+_READY = [pair for it in conventions().values() for pair in it.node_ready_metrics.items()]
 
 
 class LostNodeChecks(ExporterChecks):
@@ -30,7 +30,7 @@ class LostNodeChecks(ExporterChecks):
     """
 
     name = "lost nodes"
-    anchors = (_PODS, *NodeChecks.anchors)
+    anchors = (*_PODS, *NodeChecks.anchors)
     checks = ()
 
     def __init__(self, fleet: FleetView) -> None:
@@ -40,15 +40,15 @@ class LostNodeChecks(ExporterChecks):
 
     def signals(self) -> dict[str, str]:
         """Return the signals of the lost nodes and of the pods that are assigned to them."""
-        by_pod = self._by("node", *self.fleet.inventory.present([_PODS], labels.POD))
-        ready = self._last(self._by("node"), _READY, where='condition="Ready",status="true"')
+        by_pod = self._by("node", *self.fleet.inventory.present(_PODS, labels.POD))
+        ready = either(*(self._last(self._by("node"), it, where=where) for it, where in _READY))
         not_ready = formula("{} == 0", ready)
         jobs = sorted({it.get("job", "") for it in self._exporters.values()})
         by = self._by("instance")
         up = either(*(self._last(by, "up", where=f"job={json.dumps(it)}") for it in jobs))
         return {
             "not_ready": not_ready,
-            "pod": formula("{} and on (node) {}", self._last(by_pod, _PODS), not_ready),
+            "pod": formula("{} and on (node) {}", self._last(by_pod, *_PODS), not_ready),
             "silent": formula("{} == 0", up),
         }
 
@@ -68,7 +68,7 @@ class LostNodeChecks(ExporterChecks):
                 silent[names[0]] = names
         for node in sorted({*not_ready, *silent}):
             residents = pods[node]
-            if node not in not_ready or _PODS not in fleet.inventory.names:
+            if node not in not_ready or fleet.inventory.names.isdisjoint(_PODS):
                 names = silent.get(node, [node])
                 residents = {it for name in names for it in fleet.residents.get(name, ())}
             signs = ["was not Ready"] * (node in not_ready)
@@ -89,7 +89,7 @@ class LostNodeChecks(ExporterChecks):
 def workload_events_query(fleet: FleetView) -> str:
     """Return the PromQL for the rises of restart counters and of desired replicas in one step.
 
-    It has the placeholders ``WINDOW`` and ``{step}``, and is empty without kube-state-metrics.
+    It has the placeholders ``WINDOW`` and ``{step}``, and is empty without a platform's metrics.
     """
     inventory = fleet.inventory
 
@@ -100,5 +100,8 @@ def workload_events_query(fleet: FleetView) -> str:
         last = f"max by {inventory.syntax.listed(keys)} (last_over_time({name}{WINDOW}"
         return f"({last})) - {last} offset {{step}})) > 0)"
 
-    signals = {RESTARTED: rise(RESTARTS), SCALED: either(*map(rise, _WANTED))}
+    signals = {
+        RESTARTED: either(*map(rise, all_of(lambda it: it.restart_metrics))),
+        SCALED: either(*map(rise, all_of(lambda it: it.replica_metrics))),
+    }
     return tagged({name: it for name, it in signals.items() if it})

@@ -2,10 +2,13 @@
 
 Each entry has a lower-case substring that occurs in every matching line, plus a regular expression
 if the substring alone is ambiguous. Most lines contain none of the substrings and need no further
-matching. The regular expressions use only bounded repetition.
+matching. The regular expressions use only bounded repetition. A message that only one technology
+writes belongs in its integration's ``log_patterns.py``.
 """
 
 from collections.abc import Mapping
+
+from engine.telemetry.log_patterns import LOG_PATTERNS, CausePattern
 
 __all__ = ["CAUSE_OVERRIDES", "CAUSE_PATTERNS"]
 
@@ -36,7 +39,7 @@ _POOL_TIMEOUT = (
     r"\b(?:acquir|obtain|fetch|get|wait|check|borrow)\w{0,4}(?: out| for)?(?: an?)?(?: open| new)? connection\b"
 )
 
-CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
+_GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
     "disk-full": (
         # ENOSPC and EDQUOT messages of C libraries, also used by Python, Go, Rust, Java, Node and
         # nginx.
@@ -47,8 +50,8 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("não há espaço disponível no disp", "geen ruimte meer over op", "brak miejsca na urządzeni"),
         *("на устройстве не осталось свободного", "デバイスに空き領域がありません"),
         *("设备上没有空间", "裝置上已無多餘空間", "장치에 남은 공간이 없음"),
-        # .NET, SQLite, MySQL, RabbitMQ, Elasticsearch, Redis, and common custom messages.
-        *("not enough space on the disk", "out of disk space", "disk resource limit alarm set"),
+        # .NET, SQLite, MySQL, Elasticsearch, Redis, and common custom messages.
+        *("not enough space on the disk", "out of disk space"),
         ("full", r"(?:\b(?:disk|file ?system|partition)|/dev/\w{2,20})(?: space)?(?: is)?(?: now)? full\b"),
         ("is full", r"\bthe table [\"'`][^\"'`]{0,64}[\"'`] is full"),
         *("read-only-allow-delete", "read-only / allow delete"),
@@ -65,9 +68,6 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
     "inodes-used-up": (("inodes", r"\b(?:no (?:more |free )?|out of (?:free )?)inodes\b|\binodes (?:are |is )?(?:exhausted|used up|full)\b"),),
     # Linux connection tracking and neighbour tables.
     "kernel-limit": ("table full, dropping packet", "neighbor table overflow", "neighbour table overflow"),
-    "data-not-saved": (
-        ("misconf", r"\bmisconf redis\b|\bmisconf errors writing to the aof\b"),
-    ),
     "disk-broken": (
         ("i/o error", r"\bi/o error, dev \w|\bbuffer i/o error on dev"),
         ("input/output error", r"could not (?:read|write|fsync|open|extend).{1,300}input/output error"),
@@ -77,8 +77,7 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("read-only file system", r"\[errno 30\]|\berofs\b|(?:: |\()read-only file system"),
     ),
     "data-damaged": (
-        *("database disk image is malformed", "invalid page in block", "database page corruption"),
-        *("could not locate a valid checkpoint record", "page verification failed, calculated"),
+        "database disk image is malformed",
     ),
     "certificate-expired": (
         ("certificate has expired", r"^(?!.*client ssl certificate verify)"),
@@ -103,19 +102,13 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("quotaexceeded", r"\bquotaexceeded\b"),
     ),
     "credential-refused": (
-        # PostgreSQL, including its translations.
-        ("password authentication failed", r"authentication failed for (?:user|role) \\?[\"'“«]"),
-        *("passwort-authentifizierung für benutzer", "authentification par mot de passe échouée"),  # codespell:ignore authentification,mot
-        *("la autentificación password falló", "autenticazione con password fallita"),
-        *("не прошёл проверку подлинности", "のパスワード認証に失敗しました", "password 认证失败"),
-        # MySQL, Oracle, SQL Server.
-        ("access denied for user", r"\(using password: (?:yes|no)\)"),
-        *("your password has expired", "ora-01017", "ora-28000", "ora-28001"),
+        # Oracle, SQL Server.
+        *("ora-01017", "ora-28000", "ora-28001"),
         ("login failed for user", r"\bsqlexception\b|\bsql server\b|\b18456\b"),
-        # Redis, MongoDB, Kafka, RabbitMQ, Elasticsearch.
-        *("invalid username-password pair", "noauth authentication required", "saslauthentication"),
+        # MongoDB, Kafka, Elasticsearch.
+        "saslauthentication",
         ("authentication failed", r"\b(?:mongo\w{0,30}error|operationfailure): authentication failed"),
-        *("exception authenticating mongocredential", "login was refused using authentication"),
+        "exception authenticating mongocredential",
         ("authentication failed", r"failed authentication due to: "),
         ("unable to authenticate user", r"\bsecurity_exception\b"),
         # AWS, OAuth (RFC 6749), Azure, OpenAI, Stripe, mail, SSH.
@@ -144,17 +137,10 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("iam_permission_denied", "authorizationpermissionmismatch"),
     ),
     "rights-refused": (
-        # PostgreSQL, MySQL, Redis, MongoDB, Kafka.
-        ("permission denied for", r"denied for (?:table|relation|schema|sequence|function|database) "),
-        *("permission denied to create", "command denied to user"),
-        ("access denied for user", r" to database "),
-        ("no pg_hba.conf entry for", ""),
-        ("noperm", r"\bnoperm this user has no permissions\b"),
+        # MongoDB, Kafka.
         ("not authorized on", r"not authorized on \S{1,64} to execute command"),
         *("topic authorization failed", "topicauthorization"),
         *("not authorized to access group", "groupauthorization"),
-        # Kubernetes RBAC.
-        ("is forbidden: user ", r" cannot (?:get|list|watch|create|update|patch|delete) resource\b"),
     ),
     "clock-wrong": (
         # AWS, Kerberos, Google.
@@ -174,30 +160,23 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("could not translate host name", "host not found in upstream"),
     ),
     "settings-refused": (
-        # nginx, Apache, HAProxy, PHP, PostgreSQL, MySQL, Redis, Django, Spring, Prometheus.
-        ("[emerg]", r"\[emerg\] .{1,300} in \S{1,300}:\d+"),
+        # Several servers, PHP, Django, Spring, Prometheus.
         ("configuration file", r"configuration file \S{1,300} (?:test failed|contains errors)"),
-        ("syntax error on line", r"syntax error on line \d+ of /"),
-        *("errors found in configuration", "failed to load configuration file"),
-        ("invalid value for parameter", r"\bfatal: invalid value for parameter"),
-        ("unknown variable", r"\b(?:mysqld|mariadbd): unknown variable"),
-        *("fatal config file error", "exceptions.improperlyconfigured", "error loading config"),
+        "failed to load configuration file",
+        *("exceptions.improperlyconfigured", "error loading config"),
         "could not resolve placeholder",
     ),
     "workers-used-up": (
-        # gunicorn, uWSGI, PHP, Apache, Tomcat, the JVM.
+        # gunicorn, uWSGI, Tomcat, the JVM.
         ("worker timeout", r"\bworker timeout \(pid"),
         ("listen queue of socket", r"\bfull\b"),
-        ("max_children", r"reached (?:pm\.)?max_children"),
-        "reached maxrequestworkers",
         ("currently busy, waiting", r"\ball threads \("),
         ("rejectedexecutionexception", ""),
     ),
     "locked": (
-        # SQLite, PostgreSQL, MySQL, Oracle, SQL Server, MongoDB.
+        # SQLite, Oracle, SQL Server, MongoDB.
         *("database is locked", "database table is locked", "sqlite_busy"),
-        *("canceling statement due to lock timeout", "could not obtain lock on"),
-        *("lock wait timeout exceeded", "ora-00054", "lock request time out period exceeded"),
+        *("ora-00054", "lock request time out period exceeded"),
         # Lock files: apt and dpkg, Terraform, RocksDB and LevelDB, PostgreSQL.
         *("could not get lock", "unable to acquire the dpkg", "error acquiring the state lock"),
         ("resource temporarily unavailable", r"^.{0,80}\block\b"),
@@ -213,9 +192,9 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("cannot allocate memory", r"\[errno 12\]|\benomem\b|: cannot allocate memory"),
     ),
     "memory-limit": (
-        # PHP, Redis, RabbitMQ, ClickHouse, Elasticsearch.
+        # PHP, ClickHouse, Elasticsearch.
         ("allowed memory size of", r"\bexhausted\b"),
-        *("oom command not allowed", "memory resource limit alarm set", "circuit_breaking_exception"),
+        "circuit_breaking_exception",
         # SQL Server, and PostgreSQL's fixed-size lock table.
         *("insufficient system memory in resource pool", ("out of shared memory", r"(?:^|: )out of shared memory\b")),
         ("memory limit", r"db::exception: .{0,40}\bmemory limit .{0,40}exceeded"),
@@ -231,11 +210,10 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *(("emfile", r"\bemfile\b"), "out of file descriptors"),
     ),
     "connections-used-up": (
-        # MySQL (1040, 1203), PostgreSQL (53300), Redis, MongoDB, Oracle, PgBouncer.
-        *("too many connections", "too many clients already", "connection slots are reserved"),
-        *("max number of clients reached", "too many open connections"),
-        ("active connections", r"\balready (?:has )?more than \W{0,2} active connections\b"),
-        *("ora-00018", "ora-00020", "no more connections allowed"),
+        # MySQL (1040), PostgreSQL (53300), MongoDB, Oracle.
+        "too many connections",
+        "too many open connections",
+        *("ora-00018", "ora-00020"),
         # Pool timeouts: Rails, Prisma, Knex, Tomcat, DBCP, .NET, psycopg, r2d2, sqlx, MongoDB.
         ("connection", rf"^(?!.*\brefused\b).*{_POOL_TIMEOUT}"),
         # HikariCP, SQLAlchemy, Npgsql, Ecto, Sequelize.
@@ -271,6 +249,12 @@ CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("://", r"\b5[0-3]\d\b[^:]{0,40}\b(?:from|for|by|calling)\b.{0,20}://"),
     ),
 }  # fmt: skip
+_TABLES = (*(it.causes for it in LOG_PATTERNS.all.values()), _GENERAL)
+CAUSE_PATTERNS: Mapping[str, tuple[CausePattern, ...]] = {
+    cause: tuple(pattern for it in _TABLES for pattern in it.get(cause, ()))
+    for table in _TABLES
+    for cause in table
+}
 
 _KERNEL_RESOURCES = (
     r"\bkey ?rings?\b|\bsession key\b|\badd_key\b|\bkeyctl\b|\bcgroups?\b|\bsem(?:get|_open|lock)\b"

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Mapping
 
+from engine.telemetry.metric_conventions import any_of
+
 __all__ = ["namespace_of"]
 
 _LABELS = (
@@ -13,8 +15,9 @@ _LABELS = (
 
 Prometheus renames a metric's own label to ``exported_*`` when it adds the scrape target's.
 """
-_INFRASTRUCTURE = re.compile(
-    r"monitoring|observability|prometheus|grafana|exporter|ingress|traefik|-system\Z"
+_INFRASTRUCTURE = any_of(
+    lambda it: it.namespace,
+    r"monitoring|observability|prometheus|grafana|exporter|ingress|-system\Z",
 )
 """Namespaces of exporters and proxies, whose series are about workloads in other namespaces."""
 _CLUSTER_HOST = re.compile(r"\.([a-z0-9-]{1,63})\.svc\b")

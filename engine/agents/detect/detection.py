@@ -400,8 +400,8 @@ def _orchestrator_anomalies(
 
 def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
     """Check whether a problem that Docker reports may be left over from a manual restart or deployment."""
-    is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
-    return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
+    is_lasting_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
+    return is_lasting_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
 
 def _failed_checks_since(

@@ -14,6 +14,8 @@ class PostgresChecks(SqlChecks):
     client = "psql"
     anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
     checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, replication.SLOT, counters.WRAPAROUND)
+    session_metric = "pg_stat_activity_count"
+    further_labels = ("application_name", "usename", "datname")
     connection_metrics = ("pg_stat_database_numbackends", "pg_stat_activity_count")
     transaction_metric = "pg_stat_activity_max_tx_duration"
     read_only_setting = "default_transaction_read_only"

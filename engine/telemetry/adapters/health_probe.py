@@ -6,7 +6,6 @@
 import asyncio
 import errno
 import os
-import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -30,6 +29,7 @@ from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
 from engine.telemetry.health_body import MAX_BODY_BYTES, may_report_health, reports_down
+from engine.telemetry.host_blocking import HOST_BLOCKING
 from engine.telemetry.known_causes import cause_in
 from engine.telemetry.probe_schedule import (
     CancelCheckRequest,
@@ -62,10 +62,8 @@ TICK_S = 0.25
 CONNECT_TIMEOUT_S = 1.9
 """TCP connect timeout. A listening port accepts connections immediately."""
 GREETING_TIMEOUT_S = 0.2
-MYSQL_PORT = 3306
-_MYSQL_GREETING = re.compile(rb"(?s).\0\0\0\n\d+\.\d")
 _COUNTING_SERVERS: set[Endpoint] = set()
-"""The checked servers that greet as MySQL, which blocks a remote host after 100 connections without a login."""
+"""The checked servers whose greeting has shown that they count connections without a login."""
 MAX_GREETING_BYTES = 512
 """Maximum size of a server greeting.
 
@@ -318,7 +316,8 @@ async def accepts_connections(address: str) -> bool:
     """
     host, _, port = address.rpartition(":")
     endpoint = Endpoint(host=host.strip("[]"), port=int(port))
-    if endpoint in _COUNTING_SERVERS or (endpoint.port == MYSQL_PORT and _is_remote(endpoint)):
+    blocking = HOST_BLOCKING.all.values() if _is_remote(endpoint) else ()
+    if endpoint in _COUNTING_SERVERS or any(endpoint.port in it.ports for it in blocking):
         await asyncio.to_thread(_test_silently, endpoint)
         return True
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -328,7 +327,7 @@ async def accepts_connections(address: str) -> bool:
         async with asyncio.timeout(GREETING_TIMEOUT_S):
             greeting = await reader.read(MAX_GREETING_BYTES)
     writer.transport.abort()
-    if _MYSQL_GREETING.match(greeting) and _is_remote(endpoint):
+    if any(it.greeting.match(greeting) for it in blocking):
         _COUNTING_SERVERS.add(endpoint)
     return cause_in(greeting.decode(errors="replace")) != CONNECTIONS_EXHAUSTED
 

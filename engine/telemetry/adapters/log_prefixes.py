@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from engine.telemetry.levels import is_level
+from engine.telemetry.log_patterns import LOG_PATTERNS
 from engine.telemetry.structured import SYSLOG_SEVERITIES
 
 __all__ = ["UnwrappedLine", "seconds_of", "split_level_prefix", "split_timestamp", "unwrap_line"]
@@ -47,7 +48,6 @@ _PRIORITY = re.compile(r"<(?P<priority>\d{1,3})>(?:1 (?=\S))?")
 _LEVEL_PREFIX = re.compile(
     # glog and klog; CockroachDB writes the year, too.
     r"(?P<glog>[IWEF])\d{4}(?:\d\d)? \d\d:\d\d:\d\d[.\d]*\s+\d+ [^\]\s]+\]? "
-    r"|\d+:[XCSM] \d\d \w{3} \d{4} [\d:.]+ (?P<redis>[.*#-]) "
     # Monolog, as Laravel writes it: ``production.ERROR: ``.
     r"|[\w.-]{1,60}\.(?P<monolog>[A-Z]{4,9}): "
     r"|=(?P<erlang>[A-Z]{4,10}) REPORT==== [^=]{0,40}===\s*"
@@ -71,7 +71,7 @@ _LETTER = re.compile(r"(?P<letter>[DIWEF])(?:!| \|)? {1,2}(?=\S)")
 
 Used by MongoDB before 4.4, TensorFlow, Ray, GlusterFS, Telegraf (``E!``) and etcd (``E | ``).
 """
-_REDIS_LEVELS = {"#": "warning", "*": "info", "-": "info", ".": "debug"}
+_SERVER_PREFIXES = tuple(it.level_prefix for it in LOG_PATTERNS.all.values() if it.level_prefix)
 _SYMBOL_LEVELS = {"⨯": "error", "✖": "error", "✘": "error", "❌": "error", "⚠": "warning"}
 _SAMBA_LEVELS = ("error", "warning", *["info"] * 8)
 """Severity by Samba debug level, as in its ``debug_level_to_priority``. Ten and above is debug."""
@@ -136,13 +136,16 @@ def split_level_prefix(text: str, *, is_dated: bool = False) -> tuple[str, str]:
         return head["letter"], text[head.end() :]
     head = _LEVEL_PREFIX.match(text)
     if head is None:
+        for pattern, levels in _SERVER_PREFIXES:
+            if own := pattern.match(text):
+                return levels[own[1]], text[own.end() :]
         return "", text
     word = head[head.lastgroup or 0]
     if head["samba"]:
         return dict(enumerate(_SAMBA_LEVELS)).get(int(word), "debug"), text[head.end() :]
     if head["ceph"] or head["npm"]:
         return "error" if head["ceph"] else _NPM_LEVELS.get(word, word), text[head.end() :]
-    named = _REDIS_LEVELS.get(word) or _SYMBOL_LEVELS.get(word) or _ERLANG_LEVELS.get(word, word)
+    named = _SYMBOL_LEVELS.get(word) or _ERLANG_LEVELS.get(word, word)
     return named, text[head.end() :]
 
 

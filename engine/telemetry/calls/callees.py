@@ -10,17 +10,13 @@ from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import ServiceName
+from engine.telemetry.metric_conventions import conventions
 from engine.telemetry.service_names import ServiceNames
 
 MAX_ADDRESSES = 10_000
 SHARED_MS = 60_000
 """An address at which two services responded within this time is a proxy and is not used."""
-_KINDS = {
-    "postgresql": "postgres",
-    "postgres": "postgres",
-    "redis": "redis",
-    "valkey": "redis",
-}
+_KINDS = {system: name for name, it in conventions().items() for system in it.db_systems}
 """Maps ``db.system`` values to the manifest's service kinds."""
 
 

@@ -2,25 +2,20 @@
 
 import re
 from collections.abc import Collection, Iterator
-from enum import IntEnum
-from typing import NamedTuple
 
 from engine.telemetry.calls.metric_dialects import DIALECTS, ReportingSide
 from engine.telemetry.calls.outcomes import HTTP_STATUS
+from engine.telemetry.metric_conventions import (
+    BACKEND_LABELS,
+    MetricConventions,
+    RequestFamily,
+    Viewpoint,
+    any_of,
+    conventions,
+)
 from engine.telemetry.promql import labels
-from engine.telemetry.promql.answers import Labels
 from engine.telemetry.promql.inventory import Inventory
 from engine.telemetry.promql.syntax import WINDOW, selector
-
-
-class Viewpoint(IntEnum):
-    """Where requests are counted. A service's request rate comes from the lowest value that it has."""
-
-    SERVER = 0
-    MESH = 1
-    INGRESS = 2
-    CLIENT = 3
-
 
 _GRPC_FAILURES = (
     "2|4|12|13|14|15|(?i:unknown|deadline_?exceeded|unimplemented|internal|unavailable|data_?loss)"
@@ -33,45 +28,13 @@ FAILURES = {
         ("grpc_code", "grpc_status", "grpc_response_status", "rpc_grpc_status_code"), _GRPC_FAILURES
     ),
     "rpc_response_status_code": _GRPC_FAILURES,
-    "envoy_response_code_class": "5",
+    **{key: values for it in conventions().values() for key, values in it.failures.items()},
     "classification": "failure",
     "outcome": "SERVER_ERROR",
 }
 """The labels that hold a request's result, each with the values that mean a failure."""
 
 
-class RequestFamily(NamedTuple):
-    """A request counter, and the timer of the same requests."""
-
-    viewpoint: Viewpoint
-    counter: str
-    timer: str = ""
-    """The name of a histogram or summary, without ``_sum`` or ``_count``."""
-    unit_s: float = 1.0
-    """Seconds per unit of the timer."""
-    matchers: tuple[str, ...] = ()
-    """The label matchers that select this viewpoint, of the form ``label="A"`` or ``label=~"A|B"``."""
-    subject: tuple[str, ...] = ()
-    """The labels that name the service. Empty if the service reports the metric itself."""
-    peer: tuple[str, ...] = ()
-    is_native: bool = False
-    """Whether the metric is a native histogram, which has no ``_sum`` and ``_count`` series."""
-
-    def selects(self, row: Labels) -> bool:
-        """Check whether a label set of the counter belongs to this family."""
-        pairs = (it.partition("=") for it in self.matchers)
-        return all(re.fullmatch(value.strip('~"'), row.get(key, "")) for key, _, value in pairs)
-
-    @property
-    def reports_error_type(self) -> bool:
-        """Whether OpenTelemetry defines the metric, and so adds ``error.type`` only to failures."""
-        return _OPENTELEMETRY.match(self.counter.replace(".", "_")) is not None
-
-
-_OPENTELEMETRY = re.compile(
-    r"(?:http|rpc|db)_(?:client|server)_(?:request_|call_|operation_)?duration"
-)
-_BACKEND = ("exported_service", "service")
 _ISTIO_CALLEE = (
     "destination_workload", "destination_canonical_service", "destination_service_name",
     "destination_app",
@@ -80,7 +43,7 @@ _ISTIO_CALLER = ("source_workload", "source_canonical_service", "source_app")
 _ISTIO = ("istio_requests_total", "istio_request_duration_milliseconds", 0.001)
 _LINKERD = ("response_total", "response_latency_ms", 0.001)
 _SERVER_SPANS = ('span_kind=~"SPAN_KIND_SERVER|SPAN_KIND_CONSUMER"',)
-_FIXED = (
+_WITHOUT_INTEGRATION = (
     RequestFamily(Viewpoint.SERVER, "django_http_responses_total_by_status_total",
                   "django_http_requests_latency_seconds_by_view_method"),
     RequestFamily(Viewpoint.SERVER, "traces_span_metrics_calls_total",
@@ -90,26 +53,21 @@ _FIXED = (
     RequestFamily(Viewpoint.SERVER, "calls_total", "duration_milliseconds", 0.001, _SERVER_SPANS),
     RequestFamily(Viewpoint.MESH, *_ISTIO, ('reporter=~"destination|waypoint"',), _ISTIO_CALLEE),
     RequestFamily(Viewpoint.MESH, *_LINKERD, ('direction="inbound"',), labels.WORKLOAD),
-    RequestFamily(Viewpoint.INGRESS, "nginx_ingress_controller_requests",
-                  "nginx_ingress_controller_request_duration_seconds", subject=_BACKEND),
-    RequestFamily(Viewpoint.INGRESS, "traefik_service_requests_total",
-                  "traefik_service_request_duration_seconds", subject=_BACKEND),
-    RequestFamily(Viewpoint.INGRESS, "traefik_backend_requests_total",
-                  "traefik_backend_request_duration_seconds", subject=("backend",)),
-    RequestFamily(Viewpoint.INGRESS, "haproxy_backend_http_responses_total",
-                  subject=("proxy", "backend")),
     RequestFamily(Viewpoint.INGRESS, "kong_http_requests_total", "kong_request_latency_ms", 0.001,
-                  subject=_BACKEND),
-    RequestFamily(Viewpoint.INGRESS, "kong_http_status", subject=_BACKEND),
+                  subject=BACKEND_LABELS),
+    RequestFamily(Viewpoint.INGRESS, "kong_http_status", subject=BACKEND_LABELS),
     RequestFamily(Viewpoint.INGRESS, *_ISTIO,
                   ('reporter="source"', 'source_workload=~".*(ingress|gateway-istio).*"'),
                   _ISTIO_CALLEE),
-    RequestFamily(Viewpoint.INGRESS, "envoy_cluster_upstream_rq_xx",
-                  "envoy_cluster_upstream_rq_time", 0.001, subject=("envoy_cluster_name",)),
     RequestFamily(Viewpoint.CLIENT, *_ISTIO, ('reporter="source"',), _ISTIO_CALLER, _ISTIO_CALLEE),
     RequestFamily(Viewpoint.CLIENT, *_LINKERD, ('direction="outbound"',), labels.WORKLOAD,
                   ("dst_deployment", "dst_statefulset", "dst_service", "authority")),
 )  # fmt: skip
+_RANKED = sorted(
+    (MetricConventions(families=_WITHOUT_INTEGRATION), *conventions().values()),
+    key=lambda it: it.rank,
+)
+_FIXED = sorted((family for it in _RANKED for family in it.families), key=lambda it: it.viewpoint)
 LABELS = (
     *FAILURES,
     *("error_type", "span_kind", "reporter", "direction", *labels.PEER),
@@ -134,9 +92,10 @@ _LIBRARY = re.compile(
     r"(?P<unit>_seconds|_milliseconds|_ms)?(?P<part>_total|_count)?"
 )
 """A library's metric. Many libraries let an application put its own name in front."""
-_MONITORING_PREFIX = re.compile(
-    r"prometheus|alertmanager|grafana|thanos|loki|cortex|mimir|otelcol|vm|kube|etcd|coredns"
-    r"|apiserver|kong|haproxy|nginx|traefik|envoy|argocd|probe|promtail|tempo"
+_MONITORING_PREFIX = any_of(
+    lambda it: it.library_prefix,
+    r"prometheus|alertmanager|grafana|thanos|loki|cortex|mimir|otelcol|vm|etcd|coredns"
+    r"|kong|argocd|probe|promtail|tempo",
 )
 _OUTGOING_PREFIX = re.compile(r"client|outgoing|outbound|upstream|external")
 

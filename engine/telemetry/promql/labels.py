@@ -1,5 +1,7 @@
 """The labels that name services, callees and machines on a Prometheus server. No I/O."""
 
+from engine.telemetry.metric_conventions import all_of
+
 SERVICE = (
     "service_name", "service", "app", "app_kubernetes_io_name", "exported_job", "exported_service",
     "job", "application", "k8s_deployment_name", "deployment", "workload", "k8s_app",
@@ -16,11 +18,8 @@ ENVIRONMENT = (
 SCOPE = (*NAMESPACE, *ENVIRONMENT)
 """Labels that separate production from other copies of a service."""
 CONTAINER = ("exported_container", "container", "container_name")
-DOCKER = (
-    "container_label_com_docker_compose_service",
-    "container_label_com_docker_swarm_service_name",
-    "name",
-)
+CONTAINER_SERVICE = all_of(lambda it: it.container_labels)
+"""Labels that name the service of a container that is in no pod."""
 WORKLOAD = ("deployment", "statefulset", "daemonset")
 NODE = ("node", "nodename", "kubernetes_node", "kubernetes_io_hostname")
 PEER = (

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from engine.core.net.host_names import internal_host_label, is_address
 from engine.telemetry.environments import EnvironmentFilter
+from engine.telemetry.metric_conventions import any_of, conventions
 from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels
@@ -21,21 +22,21 @@ _FORWARDER = re.compile(
     r"otel|opentelemetry|pushgateway|alloy|vmagent|statsd|grafana-agent|federat|telegraf"
 )
 """Programs that expose the metrics of other services."""
-_INFRASTRUCTURE = re.compile(
-    r"prometheus|alertmanager|grafana|thanos|victoria-?metrics|kubelet|cadvisor|kube-|coredns"
-    r"|ingress-?nginx|nginx-ingress|ingressgateway|traefik|istiod|linkerd|cert-manager|blackbox"
+_INFRASTRUCTURE = any_of(
+    lambda it: it.infrastructure,
+    r"prometheus|alertmanager|grafana|thanos|victoria-?metrics|cadvisor|coredns"
+    r"|ingressgateway|istiod|linkerd|cert-manager|blackbox"
     r"|metrics-server|promtail|fluent-?bit|node[-_]exporter|calico|cilium"
-    r"|\A(?:nodes?|loki|tempo|mimir|apiserver|etcd|vm(?:select|insert|storage|alert|auth|single))\Z"
+    r"|\A(?:nodes?|loki|tempo|mimir|etcd|vm(?:select|insert|storage|alert|auth|single))\Z",
 )
-_GENERIC = re.compile(
-    r"kubernetes(?:-[\w-]+)?|apps?|applications?|(?:micro)?services|pods|default|unknown(?:_service.*)?"
-    r"|docker|consul|file_sd|spring(?:-boot|-actuator)?|(?:istio|linkerd)-proxy|POD|none|-"
+_GENERIC = any_of(
+    lambda it: it.generic_names,
+    r"apps?|applications?|(?:micro)?services|pods|default|unknown(?:_service.*)?"
+    r"|consul|file_sd|spring(?:-boot|-actuator)?|(?:istio|linkerd)-proxy|POD|none|-",
 )
 _EXPORTER_WORDS = re.compile(r"\Aprometheus[-_]|[-_](?:prometheus|exporters?|metrics|headless)")
 _STORE_WORDS = {
-    "postgres": re.compile(r"postgres(?:ql)?|pg(?:sql|data)?"),
-    "mysql": re.compile(r"mysqld?|mariadb"),
-    "redis": re.compile(r"redis|valkey"),
+    name: re.compile(it.store_words) for name, it in conventions().items() if it.store_words
 }
 _POD_SUFFIX = re.compile(
     r"-(?:(?:(?=[a-z]*\d)[a-z\d]{6,10}|[b-df-hj-np-tv-xz]{6,10})-[a-z\d]{5}"
@@ -44,8 +45,10 @@ _POD_SUFFIX = re.compile(
 """The ending that a Deployment, a StatefulSet or a DaemonSet adds to a pod's name."""
 _JOB_POD = re.compile(r"-\d{8,10}-[a-z\d]{5}\Z")
 _BACKEND_ENDING = re.compile(r"(?:[-_./](?:\d{2,5}|https?|web|grpc|[0-9a-f]{20}|svc|service))+\Z")
-_SYSTEM_NAMESPACE = re.compile(
-    r"monitoring|observability|logging|ingress|traefik|linkerd|cert-manager|argocd|-system\Z"
+_QUALIFIED_BACKEND = any_of(lambda it: it.qualified_backends)
+_SYSTEM_NAMESPACE = any_of(
+    lambda it: it.namespace,
+    r"monitoring|observability|logging|ingress|linkerd|cert-manager|argocd|-system\Z",
 )
 _NON_PRODUCTION = EnvironmentFilter()
 
@@ -235,7 +238,7 @@ class ServiceNamer:
             others = others if name and not store_kind(name) else [name]
         else:
             # Docker Compose names a container PROJECT-SERVICE-NUMBER.
-            label = first_value(row, labels.DOCKER)
+            label = first_value(row, (*labels.CONTAINER_SERVICE, "name"))
             name = re.sub(r"[-_]\d+\Z", "", label)
             others = [name, *(() if label == name else _endings(name))]
         is_system = _SYSTEM_NAMESPACE.search(first_value(row, labels.NAMESPACE))
@@ -255,7 +258,7 @@ class ServiceNamer:
             values = values[:1]  # The label "service" then names the proxy.
         name, _, provider = values[0].partition("@")
         bare = _BACKEND_ENDING.sub("", name)
-        is_qualified = provider.startswith("kubernetes") or (not provider and name[-1:].isdigit())
+        is_qualified = _QUALIFIED_BACKEND.match(values[0]) or (not provider and name[-1:].isdigit())
         guesses = [*values, name, re.sub(r"[-_./]\d+\Z", "", name), bare]
         if is_qualified:
             guesses += [*_endings(guesses[-2]), *_endings(bare)]

@@ -8,20 +8,19 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from engine.telemetry.metric_conventions import RequestFamily, Viewpoint, all_of, conventions
 from engine.telemetry.promql import families, labels, model, releases
 from engine.telemetry.promql.answers import Labels, PrometheusApi
-from engine.telemetry.promql.exporters.base import ExporterChecks, FleetView
+from engine.telemetry.promql.exporters.base import INTEGRATION_EXPORTERS, ExporterChecks, FleetView
 from engine.telemetry.promql.exporters.containers import (
     CPU_TIME,
     WORKING_SET,
-    ContainerChecks,
     container_labels,
     real_containers,
 )
-from engine.telemetry.promql.exporters.hosts import NodeChecks, VolumeChecks
+from engine.telemetry.promql.exporters.hosts import NodeChecks
 from engine.telemetry.promql.exporters.probes import TARGET, ProbeChecks, probe_target
 from engine.telemetry.promql.exporters.stores import STORE_EXPORTERS
-from engine.telemetry.promql.families import RequestFamily, Viewpoint
 from engine.telemetry.promql.inventory import (
     Inventory,
     inspect_labels,
@@ -49,19 +48,17 @@ MAX_OTHER_QUERIES = 20
 DEFAULT_INTERVAL_S = 60.0
 STARTS = ("process_start_time_seconds", "container_start_time_seconds")
 STORES = tuple(STORE_EXPORTERS.all.values())
-EXPORTERS: tuple[type[ExporterChecks], ...] = (
-    NodeChecks, VolumeChecks, ContainerChecks, *STORES, ProbeChecks,
-)  # fmt: skip
-_STORE_CLIENTS = (
-    (re.compile(r"hikaricp_connections(?:_active)?|go_sql_open_connections"
-                r"|db_client_connections?_(?:usage|count)"), ("postgres", "mysql")),
-    (re.compile(r"lettuce_command_completion_seconds_count"), ("redis",)),
-)  # fmt: skip
-"""Metrics that show that a service uses a data store of one of these kinds."""
-_DATABASE_USER = ("application_name", "usename", "datname")
+_OTHERS = tuple(it for kinds in INTEGRATION_EXPORTERS.all.values() for it in kinds)
+EXPORTERS: tuple[type[ExporterChecks], ...] = (NodeChecks, *_OTHERS, *STORES, ProbeChecks)
+_WORKLOAD_METRICS = tuple(name for it in EXPORTERS for name in it.workload_metrics)
+_PLACEMENT_METRICS = all_of(lambda it: it.placement_metrics)
+_STORE_CLIENTS = {
+    kind: re.compile(it.client_metrics) for kind, it in conventions().items() if it.client_metrics
+}
 _DETAIL_LABELS = (
-    *labels.REPLICA, *labels.CONTAINER, *labels.DOCKER, *labels.WORKLOAD, *labels.NODE, *TARGET,
-    *releases.LABELS, *_DATABASE_USER, "server", "addr", "persistentvolumeclaim",
+    *labels.REPLICA, *labels.CONTAINER, *labels.CONTAINER_SERVICE, "name", *labels.WORKLOAD,
+    *labels.NODE, *TARGET, *releases.LABELS, *(key for it in STORES for key in it.further_labels),
+    "server", "addr", *(key for it in _OTHERS for key in it.further_labels),
 )  # fmt: skip
 
 
@@ -89,12 +86,9 @@ async def read_server(
     found = families.find_families(names)
     counters = [*dict.fromkeys(it.counter for it in found[:MAX_FAMILIES])]
     anchors = [name for kind in EXPORTERS for name in kind.anchors]
-    pools = [
-        it
-        for it in sorted(names)
-        if any(f.fullmatch(it.replace(".", "_")) for f, _ in _STORE_CLIENTS)
-    ]
-    details = ("up", *anchors, VolumeChecks.CLAIMS, *STARTS, *releases.version_metrics(names))
+    pools = [it for it in sorted(names) if _store_kinds(it)]
+    further = (name for kind in EXPORTERS for name in kind.further_metrics)
+    details = ("up", *anchors, *further, *STARTS, *releases.version_metrics(names))
     others = [*dict.fromkeys([*pools, *other_metrics(names, found)[:MAX_INSPECTED_METRICS]])]
     common = (*namer.service_labels, *labels.SCOPE)
     for metrics, keys, at_s in (
@@ -104,7 +98,7 @@ async def read_server(
     ):
         await inspect_labels(api, inventory, metrics, (*common, *keys), at_s, look_back_s)
     sampled = [*counters, *(inventory.first(*it.anchors) for it in EXPORTERS), "up"]
-    sampled.append(inventory.first(*ContainerChecks.anchors[2:]))
+    sampled += (inventory.first(*it.sampled_metrics) for it in EXPORTERS if it.sampled_metrics)
     await measure_intervals(api, inventory, filter(inventory.rows.get, sampled), times_s[-1])
     return ServerReading(inventory, namer)
 
@@ -218,7 +212,7 @@ class ServerReading:
             )
         for row in self._targets:
             namer.add(namer.application(row), row)
-        containers = inventory.rows_of(ContainerChecks.anchors)
+        containers = inventory.rows_of(_WORKLOAD_METRICS)
         for row in containers:
             # Without applications, any namespace may have the services.
             place = first_value(row, labels.NAMESPACE)
@@ -252,7 +246,7 @@ class ServerReading:
             for row in inventory.rows_of(kind.anchors):
                 for key in ("instance", "server"):
                     found[short_host(row.get(key, ""))].add(namer.store(row, kind.type))
-        for row in inventory.rows_of((WORKING_SET, "kube_pod_info")):
+        for row in inventory.rows_of((WORKING_SET, *_PLACEMENT_METRICS)):
             is_local = row["__name__"] == WORKING_SET
             machine = first_value(row, (*labels.NODE, *(["instance"] if is_local else [])))
             found[short_host(machine)].add(namer.workload(row))
@@ -266,13 +260,13 @@ class ServerReading:
             if family.viewpoint is Viewpoint.CLIENT:
                 yield from family_calls(family, inventory, namer)
         for name, rows in inventory.rows.items():
-            for form, kinds in _STORE_CLIENTS:
-                if form.fullmatch(name.replace(".", "_")):
-                    yield from ((namer.application(it), namer.only_store(*kinds)) for it in rows)
-        for row in inventory.rows.get("pg_stat_activity_count", ()):
-            users = (namer.target(row.get(it, "")) for it in _DATABASE_USER)
-            user = next((it for it in users if it and it not in namer.kinds), "")
-            yield user, namer.store(row, "postgres")
+            if kinds := _store_kinds(name):
+                yield from ((namer.application(it), namer.only_store(*kinds)) for it in rows)
+        for kind in STORES:
+            for row in inventory.rows.get(kind.session_metric, ()):
+                users = (namer.target(row.get(it, "")) for it in kind.further_labels)
+                user = next((it for it in users if it and it not in namer.kinds), "")
+                yield user, namer.store(row, kind.type)
 
     def _request_queries(self) -> Iterator[SeriesQuery]:
         for family in self.families:
@@ -353,7 +347,7 @@ class ServerReading:
         self._omit([*counted - judged], "the request metrics have no status label", "Errors of ")
         silent = [it for it in self.services if it not in counted and it not in namer.kinds]
         self._omit(silent, "no known request metric was found", "Requests and errors of ")
-        pods = inventory.rows_of(ContainerChecks.anchors)
+        pods = inventory.rows_of(_WORKLOAD_METRICS)
         places = {first_value(it, labels.NAMESPACE) for it in pods}
         used = {
             first_value(it, labels.NAMESPACE)
@@ -373,6 +367,11 @@ class ServerReading:
             "the label instance names the prober, not the target",
             "Probes of the jobs ",
         )  # fmt: skip
+
+
+def _store_kinds(metric: str) -> list[str]:
+    """Return the kinds of data store of which a service that reports ``metric`` uses one."""
+    return [kind for kind, it in _STORE_CLIENTS.items() if it.fullmatch(metric.replace(".", "_"))]
 
 
 def _scrape_target(row: Labels) -> tuple[str, str]:

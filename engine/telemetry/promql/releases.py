@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from engine.telemetry.metric_conventions import all_of, any_of
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels, Sample
 from engine.telemetry.promql.exporters.containers import WORKING_SET, container_labels
@@ -12,14 +13,15 @@ from engine.telemetry.promql.inventory import Inventory
 from engine.telemetry.promql.naming import ServiceNamer, first_value
 from engine.telemetry.promql.syntax import WINDOW, selector, tagged
 
-IMAGE_METRICS = ("kube_pod_container_info", WORKING_SET, "container_last_seen")
+IMAGE_METRICS = (*all_of(lambda it: it.image_metrics), WORKING_SET, "container_last_seen")
 """The metrics with a container's image, best first."""
 VERSION = ("service_version", "version")
 LABELS = ("image_spec", "image", *VERSION)
 MAX_VERSION_CHARS = 100
-_SIDECAR = re.compile(
-    r"POD|(?:istio|linkerd|cloud-?sql|kube-rbac)-proxy|envoy|.*exporter|metrics|fluent-?(?:bit|d)"
-    r"|filebeat|otc-container|vault-agent|config-reloader"
+_SIDECAR = any_of(
+    lambda it: it.sidecars,
+    r"POD|(?:istio|linkerd|cloud-?sql)-proxy|.*exporter|metrics|fluent-?(?:bit|d)"
+    r"|filebeat|otc-container|vault-agent|config-reloader",
 )
 _VERSION_METRIC = re.compile(r"target_info|(?:app_|application_)?(?:build|version)_info|app_info")
 

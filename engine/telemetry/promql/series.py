@@ -5,9 +5,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
+from engine.telemetry.metric_conventions import RequestFamily, Viewpoint, any_of
 from engine.telemetry.promql import labels, model
 from engine.telemetry.promql.answers import Labels
-from engine.telemetry.promql.families import FamilyQueries, RequestFamily, Viewpoint
+from engine.telemetry.promql.families import FamilyQueries
 from engine.telemetry.promql.inventory import Inventory
 from engine.telemetry.promql.naming import ServiceNamer, first_value
 from engine.telemetry.promql.syntax import WINDOW, selector
@@ -15,11 +16,14 @@ from engine.telemetry.promql.syntax import WINDOW, selector
 MAX_CALLEES = 20
 """Maximum number of callees per service and family. A crawler or a webhook sender has thousands."""
 _DESTINATION_SCOPE = ("destination_workload_namespace", "destination_service_namespace")
+_IGNORED_START = any_of(
+    lambda it: it.own_metrics,
+    r"ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_"
+    r"|otelcol_|node_|container_|machine_|cadvisor_|probe_|blackbox_|etcd_|coredns_|grafana_"
+    r"|thanos_|loki_|vm_|vmagent_|istio_|kong_|workqueue_|rest_client_|traces_|up$",
+)
 _IGNORED = re.compile(
-    r"^(?:ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_"
-    r"|otelcol_|kube|node_|container_|machine_|cadvisor_|pg_|mysql_|redis_|probe_|blackbox_"
-    r"|apiserver_|etcd_|coredns_|grafana_|thanos_|loki_|vm_|vmagent_|envoy_|istio_|traefik_|kong_"
-    r"|nginx_ingress_|haproxy_|workqueue_|rest_client_|traces_|up$)"
+    rf"^(?:{_IGNORED_START.pattern})"
     r"|(?:_bucket|_created|_info|_timestamp|_timestamp_seconds|_time_seconds|_max_fds|_boot_time"
     r"|_seconds_max)$"
 )

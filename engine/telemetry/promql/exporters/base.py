@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import ClassVar, NamedTuple, TypeVar
 
 from engine.checks.model import Check, CheckFinding
+from engine.core.integrations import ExtensionPoint
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels, Sample
 from engine.telemetry.promql.inventory import Inventory
@@ -43,6 +44,14 @@ class ExporterChecks(ABC):
     anchors: ClassVar[tuple[str, ...]]
     """The metrics that show that the exporter is there. Their labels are inspected."""
     checks: ClassVar[tuple[Check, ...]]
+    further_metrics: ClassVar[tuple[str, ...]] = ()
+    """Other metrics whose labels the checks need."""
+    further_labels: ClassVar[tuple[str, ...]] = ()
+    """The labels that must be inspected besides those that name services and machines."""
+    workload_metrics: ClassVar[tuple[str, ...]] = ()
+    """The anchors whose series are about containers or workloads, and so show services."""
+    sampled_metrics: ClassVar[tuple[str, ...]] = ()
+    """The anchors that come from a second source, with a sample interval of its own."""
 
     def __init__(self, fleet: FleetView) -> None:
         self.fleet = fleet
@@ -101,3 +110,7 @@ def readings_by(
         reading.labels.update(row)
         reading.values[signal] = max(value, reading.values.get(signal, value))
     return dict(found)
+
+
+INTEGRATION_EXPORTERS = ExtensionPoint[tuple[type[ExporterChecks], ...]]("exporters")
+"""The exporters of platforms and proxies. Those of data stores are in ``STORE_EXPORTERS``."""

@@ -1,7 +1,6 @@
-"""The checks that node_exporter and the kubelet's volume metrics feed. No I/O."""
+"""The checks that node_exporter feeds. No I/O."""
 
 import re
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
@@ -13,6 +12,7 @@ from engine.checks.host.load import LoadReading, Pressure, load_findings
 from engine.checks.host.memory import MemoryReading, memory_findings
 from engine.checks.host.tables import TableUsage, table_findings
 from engine.checks.model import CheckedObject, CheckFinding
+from engine.telemetry.metric_conventions import any_of
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels, Sample
 from engine.telemetry.promql.exporters.base import (
@@ -28,7 +28,7 @@ from engine.telemetry.promql.naming import first_value, short_host, store_kind
 CRITICAL_MS, WARNING_MS = 15_000, 300_000
 """How long a shortage of memory or CPU must last, as in the direct checks."""
 _STORES_DATA = 'fstype!~"tmpfs|ramfs|squashfs|overlay|iso9660|nsfs|erofs|fuse.lxcfs|autofs"'
-_SHARED_PATH = re.compile(r"/|/var|/var/lib|/var/lib/(?:kubelet|containerd|docker)")
+_SHARED_PATH = any_of(lambda it: it.shared_paths, r"/|/var|/var/lib|/var/lib/containerd")
 """Filesystems that all services of a machine write to."""
 _DATA_PATH = re.compile(r"/(?:mnt/|srv/|var/lib/)?(?:data|db)\w*|/srv")
 _KERNEL_TABLES = (
@@ -51,7 +51,7 @@ def machine_names(fleet: FleetView, row: Labels) -> list[str]:
     return list(dict.fromkeys(short_host(it) for it in names if it))
 
 
-def _disk_signals(free: str, size: str, inodes_free: str, inodes: str, also: str) -> dict[str, str]:
+def disk_signals(free: str, size: str, inodes_free: str, inodes: str, also: str) -> dict[str, str]:
     """Return the signals of the filesystems that are half full, where the first forecast begins."""
     notable = either(
         formula("{} / {} <= 0.5", free, size), formula("{} / {} <= 0.5", inodes_free, inodes), also
@@ -60,7 +60,8 @@ def _disk_signals(free: str, size: str, inodes_free: str, inodes: str, also: str
     return {name: formula("{} and {}", it, notable) for name, it in signals.items()}
 
 
-def _filesystem(mount: Mount, reading: ObjectReading, writers: Iterable[str]) -> Filesystem:
+def filesystem_of(mount: Mount, reading: ObjectReading, writers: Iterable[str]) -> Filesystem:
+    """Return the filesystem that the results of ``disk_signals`` describe."""
     values = reading.values
     return Filesystem(
         mount=mount,
@@ -111,7 +112,7 @@ class NodeChecks(ExporterChecks):
         earlier = f"max by {by_mount} (node_filesystem_readonly offset 10m)"
         parts = ("avail", "size", "files_free", "files")
         free, size, inodes_free, inodes = (mounts(f"node_filesystem_{it}") for it in parts)
-        found = _disk_signals(free, size, inodes_free, inodes, read_only)
+        found = disk_signals(free, size, inodes_free, inodes, read_only)
         found["read_only"] = read_only
         found["frozen"] = formula("{} and {} == 0", read_only, earlier)
         for name, _, used, limit, _ in _KERNEL_TABLES:
@@ -197,7 +198,7 @@ class NodeChecks(ExporterChecks):
                 frozen.add(device)
             is_writable = device in frozen or not is_read_only
             mount = Mount(device, path, row.get("fstype", ""), is_writable, device in frozen)
-            filesystems.append(_filesystem(mount, it, self._writers(row, path)))
+            filesystems.append(filesystem_of(mount, it, self._writers(row, path)))
         self._frozen = frozen
         for disk, finding in self._disks.evaluate(filesystems, now_ms):
             yield _on_machine(finding, machines[disk.mount.device])
@@ -257,48 +258,3 @@ def _machine_findings(values: dict[str, float], now_ms: int) -> Iterator[CheckFi
         yield from clock.ClockEvaluator().evaluate(
             clock.ClockReading(now_ms, 0, is_synchronised=False, has_time_service=True), once=True
         )
-
-
-class VolumeChecks(ExporterChecks):
-    """The persistent volumes of Kubernetes."""
-
-    name = "kubelet volumes"
-    anchors = ("kubelet_volume_stats_available_bytes",)
-    checks = (disks.FULL, disks.FILLING)
-    CLAIMS = "kube_pod_spec_volumes_persistentvolumeclaims_info"
-
-    def __init__(self, fleet: FleetView) -> None:
-        super().__init__(fleet)
-        self._disks = DiskEvaluator()
-
-    def signals(self) -> dict[str, str]:
-        """Return the signals of the volumes that are half full."""
-        by = self._by("persistentvolumeclaim")
-        parts = ("available_bytes", "capacity_bytes", "inodes_free", "inodes")
-        free, size, inodes_free, inodes = (
-            self._last(by, f"kubelet_volume_stats_{it}") for it in parts
-        )
-        return _disk_signals(free, size, inodes_free, inodes, "")
-
-    def evaluate(self, samples: Sequence[Sample], now_ms: int) -> Iterator[CheckFinding]:
-        """Yield the findings of all volumes."""
-        namer, users = self.fleet.namer, defaultdict[tuple[str, str], set[str]](set)
-        found = readings_by((it for it in samples if not namer.objection(it.labels)), _claim)
-        for row in self.fleet.inventory.rows.get(self.CLAIMS, ()):
-            if _claim(row) in found:
-                users[_claim(row)].add(namer.workload(row))
-        filesystems = [
-            _filesystem(
-                Mount("/".join(key), key[1], "", is_writable=True, is_frozen=False),
-                it,
-                filter(namer.is_monitored, users.get(key) or [namer.claimant(key[1], it.labels)]),
-            )
-            for key, it in found.items()
-        ]
-        for _, finding in self._disks.evaluate(filesystems, now_ms):
-            # The path of the volume inside its pod is unknown.
-            yield replace(finding, next_command="")
-
-
-def _claim(row: Labels) -> tuple[str, str]:
-    return first_value(row, labels.NAMESPACE), row.get("persistentvolumeclaim", "")

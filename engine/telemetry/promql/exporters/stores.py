@@ -52,6 +52,8 @@ class StoreChecks(ExporterChecks):
     connection_metrics: ClassVar[tuple[str, ...]]
     transaction_metric: ClassVar[str] = ""
     """The metric with the age of the oldest transaction in seconds, if the exporter has one."""
+    session_metric: ClassVar[str] = ""
+    """The anchor whose ``further_labels`` may name the store's clients, best first."""
 
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)
