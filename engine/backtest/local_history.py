@@ -9,7 +9,6 @@ import bz2
 import gzip
 import lzma
 import os
-import re
 import subprocess
 import zlib
 from collections.abc import Generator, Sequence
@@ -19,17 +18,13 @@ from typing import IO, BinaryIO, Protocol
 
 from msgspec.structs import replace
 
-from engine.backtest.container_events import (
-    ContainerEventHistory,
-    parse_docker_events,
-    parse_kubernetes_events,
-)
 from engine.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
 from engine.backtest.source_coverage import SourceCoverage
 from engine.core.codec import Malformed
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.platforms.tool_query import ToolQueryError, query_tool
 from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogFormat, LogReader
+from engine.telemetry.platform_history import PAST_EVENTS, PAST_LOGS, ContainerEventHistory
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["read_container_events", "read_journal", "read_log"]
@@ -40,7 +35,6 @@ MAX_LOG_BYTES = 256 << 20
 Older files are skipped.
 """
 COMMAND_TIMEOUT_S = 30.0
-_UNIT = re.compile(r"[\w@:.\\-]{1,255}\.service", re.ASCII)
 
 
 class LineReadable(Protocol):
@@ -137,27 +131,25 @@ def _read(
 
 
 def read_journal(
-    names: ServiceNames, from_s: int, to_s: int, tally: LogLineCounter
+    names: ServiceNames, from_s: int, to_s: int, tally: LogLineCounter, kind: str = "journald"
 ) -> SourceCoverage:
-    """Count the journald lines of the systemd units that match known services."""
+    """Count the lines of known services in the platform's store of logs with the name ``kind``."""
+    logs = next(it for it in PAST_LOGS.all.values() if it.name == kind)
     try:
-        with _stream_output(["journalctl", "--quiet", "--field=_SYSTEMD_UNIT"]) as file:
-            units = file.read(1 << 20).decode(errors="replace").splitlines()
+        with _stream_output(logs.listing) as file:
+            sources = file.read(1 << 20).decode(errors="replace").splitlines()
         first_s, known = None, 0
-        for unit in filter(_UNIT.fullmatch, units):
-            service = names.match(unit.removesuffix(".service"))
+        for source in sources:
+            service = logs.service_of(source, names)
             if service is None:
                 continue
             known += 1
-            span = (f"--since=@{from_s}", f"--until=@{to_s}", f"--unit={unit}")
-            with _stream_output(["journalctl", "--quiet", "--output=json", "--all", *span]) as file:
-                _, began_s = _read(file, LogFormat.JOURNALD, service, to_s, MAX_LOG_BYTES, tally)
+            with _stream_output(logs.command(source, from_s, to_s)) as file:
+                _, began_s = _read(file, logs.format, service, to_s, MAX_LOG_BYTES, tally)
             first_s = min(filter(None, (first_s, began_s)), default=None)
     except OSError as error:
-        return SourceCoverage("journald", None, f"journalctl cannot be started: {error.strerror}")
-    return SourceCoverage(
-        "journald", first_s, "" if known else "no systemd unit matches a service name"
-    )
+        return SourceCoverage(kind, None, f"{logs.listing[0]} cannot be started: {error.strerror}")
+    return SourceCoverage(kind, first_s, "" if known else logs.no_match)
 
 
 @contextmanager
@@ -185,20 +177,15 @@ def _stream_output(argv: Sequence[str]) -> Generator[IO[bytes]]:
 async def read_container_events(
     kind: str, names: ServiceNames, from_s: int, to_s: int
 ) -> tuple[ContainerEventHistory, str]:
-    """Return the ``docker`` or ``kubernetes`` events since ``from_s``, and an error text if any."""
+    """Return the events of the platform ``kind`` since ``from_s``, and an error text if any."""
     nothing = ContainerEventHistory([], [], None)
-    if kind == "docker":
-        span = (f"--since={from_s}", f"--until={to_s}")
-        argv = ["docker", "events", *span, "--filter=type=container", "--format={{json .}}"]
-    else:
-        argv = ["kubectl", "get", "events", "--all-namespaces", "--output=json"]
+    events = PAST_EVENTS.all[kind]
+    argv = events.command(from_s, to_s)
     try:
         answer = await query_tool(*argv, within_s=COMMAND_TIMEOUT_S)
         if answer.code:
             return nothing, f"{argv[0]} failed; check that this command works: {' '.join(argv[:3])}"
-        return (parse_docker_events if kind == "docker" else parse_kubernetes_events)(
-            answer.text, names
-        ), ""
+        return events.parse(answer.text, names), ""
     except FileNotFoundError:
         return nothing, f"{argv[0]} is not installed"
     except (ToolQueryError, Malformed) as error:

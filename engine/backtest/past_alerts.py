@@ -7,6 +7,7 @@ from typing import NamedTuple
 from engine.backtest.query_plan import OBJECTION
 from engine.backtest.responses import PrometheusSeries
 from engine.telemetry.context import ChangeEvent
+from engine.telemetry.platform_history import STARTED
 from engine.telemetry.promql.labels import ENVIRONMENT, NAMESPACE, SERVICE
 from engine.telemetry.promql.naming import first_value
 from engine.telemetry.service_names import ServiceNames
@@ -28,10 +29,6 @@ MAX_FLAP_GAP_S = 600.0
 MAX_ALERTS = 20_000
 MAX_LEFT_OUT_NAMES = 30
 """Maximum number of alerts that are named for each reason to leave them out."""
-
-
-STARTED = "start"
-"""The change kind for a service restart without a new release."""
 
 
 class PastAlert(NamedTuple):

@@ -2,10 +2,12 @@
 
 import re
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from engine.checks.traffic.routes import RouteTable
+from engine.core.integrations import ExtensionPoint
 from engine.topology.model import Site
 from engine.topology.proxy.model import host_names
 from engine.topology.routing import route_for
@@ -23,11 +25,20 @@ from engine.walk.model import (
 from engine.walk.suspects import page_file_cause, unproven_cause
 
 RECENT_S = 120.0
-_NGINX_OPEN = re.compile(
-    r'open\(\) "(?P<file>[^"]+)" failed \([^)]+\), client: [^,]+, '
-    r'server: (?P<server>[^,]*), request: "(?P<method>\w+) (?P<path>[^ ?]+)'
-)
-_APACHE_OPEN = re.compile(r"AH\d+: Could not open (?:password|group) file")
+
+
+class LoginError(NamedTuple):
+    """How one proxy logs that it cannot open a file of passwords or groups."""
+
+    pattern: re.Pattern[str]
+    names_request: bool = False
+    """Whether the pattern has the groups ``file``, ``server``, ``method`` and ``path``.
+
+    Otherwise the error counts only while the access log shows an outage of a route with a login.
+    """
+
+
+LOGIN_ERRORS = ExtensionPoint[LoginError]("login_error")
 
 
 def login_failure(
@@ -39,7 +50,7 @@ def login_failure(
 ) -> Cause | None:
     """Return the file for which the logins to ``site`` fail.
 
-    nginx's error names the site, so it counts even if an access log that several sites share shows nothing.
+    An error that names the site counts even if an access log that several sites share shows nothing.
     """
     if site.proxy not in services or not any(it.needs_login for it in site.routes):
         return None
@@ -52,7 +63,12 @@ def login_failure(
     loaded_s = system.loaded_s(site.proxy)
     current = (it.text for it in recent if it.age_s <= loaded_s)
     routes = {it: name for it in current if (name := _failed_route(site, it))}
-    routes |= {it.text: outage.route for it in recent if outage and _APACHE_OPEN.search(it.text)}
+    unnamed = [it.pattern for it in LOGIN_ERRORS.all.values() if not it.names_request]
+    routes |= {
+        it.text: outage.route
+        for it in recent
+        if outage and any(form.search(it.text) for form in unnamed)
+    }
     error = decisive_error(list(routes))
     if error is None or error.is_visitors or not error.paths:
         return None
@@ -70,8 +86,9 @@ def login_failure(
 
 
 def _failed_route(site: Site, line: str) -> str:
-    """Return the route, as the access log names it, whose login has failed by one of nginx's errors."""
-    found = _NGINX_OPEN.search(line)
+    """Return the route, as the access log names it, whose login has failed by the error in ``line``."""
+    matches = (it.pattern.search(line) for it in LOGIN_ERRORS.all.values() if it.names_request)
+    found = next(filter(None, matches), None)
     if found is None or not _is_named(site, found["server"]):
         return ""
     route = route_for(site.routes, found["path"])
@@ -83,7 +100,7 @@ def _failed_route(site: Site, line: str) -> str:
 
 
 def _is_named(site: Site, server: str) -> bool:
-    """Check whether ``server``, the first name of one of nginx's servers, can be that of ``site``."""
+    """Check whether ``server``, the first name of one of a proxy's servers, can be that of ``site``."""
     if server in (*site.host_names, *site.name_patterns):
         return True
     return not site.host_names and (bool(site.name_patterns) or not host_names((server,)))

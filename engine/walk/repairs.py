@@ -7,22 +7,33 @@ such command, the advice names the setting that decides the access.
 import re
 import shlex
 import stat
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
+
+from engine.core.integrations import ExtensionPoint
 
 _READ, _WRITE, _ENTER = 4, 2, 1
 _PLAIN = re.compile(r"[\w/][\w./@+-]*")
 """A name that needs no escaping in an ACL, a unit file or tmpfiles.d."""
 _HOME = re.compile(r"/root|/home/[^/]+")
-_SOCKET_SETTINGS = {
-    r"php.*fpm": "`listen.acl_users`, or `listen.group` and `listen.mode`",
-    r"uwsgi": "`chown-socket` and `chmod-socket`",
-    r"gunicorn": "`--group` and `--umask`",
-    r"puma": "`umask` in its `bind` URL",
-    r"postgres": "`unix_socket_group` and `unix_socket_permissions`",
-    r"pgbouncer": "`unix_socket_group` and `unix_socket_mode`",
-    r"redis|valkey": "`unixsocketperm`",
-}
+
+
+class SocketSettings(NamedTuple):
+    """The settings with which one server sets the access to its Unix socket."""
+
+    server: str
+    """A regular expression that is found in the service's name, its command or its socket's path."""
+    settings: str
+    rank: int = 50
+    """If several servers are found, the one with the lowest rank counts."""
+
+
+SOCKET_SETTINGS = ExtensionPoint[SocketSettings]("socket_settings")
+_APPLICATION_SERVERS = (
+    SocketSettings("uwsgi", "`chown-socket` and `chmod-socket`"),
+    SocketSettings("gunicorn", "`--group` and `--umask`"),
+    SocketSettings("puma", "`umask` in its `bind` URL"),
+)
 
 
 class Barrier(NamedTuple):
@@ -54,6 +65,13 @@ class Repair(NamedTuple):
 
     command: str = ""
     advice: str = ""
+
+
+START_GRANTS = ExtensionPoint[Callable[[Barrier, str, str], list[str]]]("start_grant")
+"""Returns the commands with which a platform repeats an ACL entry at each start, or none.
+
+It takes the directory, the platform's name of the service, and a name for a new file. No name needs escaping.
+"""
 
 
 def access_repair(barriers: Sequence[Barrier], unit: str, server: str) -> Repair:
@@ -98,22 +116,16 @@ def _grant(it: Barrier) -> list[str]:
 
 
 def _lasting_grant(it: Barrier, unit: str) -> list[str]:
-    """Return the commands that repeat a directory's ACL entry whenever systemd creates it."""
+    """Return the commands that repeat a directory's ACL entry whenever it is created."""
     if it.is_owner or not it.can_set_acl or not all(map(_PLAIN.fullmatch, (it.path, it.user))):
         return []
     name = f"zz-access-{it.user}.conf"
     if it.reset_by == "tmpfiles":
         mask = _letters(it.reset_mode >> 3 & 7 | _ENTER)
         return [f"echo 'a+ {it.path} - - - - u:{it.user}:x,m::{mask}' >>/etc/tmpfiles.d/{name}"]
-    if not (it.reset_by.endswith("DirectoryMode") and _PLAIN.fullmatch(unit)):
+    if not _PLAIN.fullmatch(unit):
         return []
-    # systemd sets the mode before each command, and the mode's group bits are the ACL's mask.
-    lines = ["[Service]", f"ExecStartPost=-setfacl -m u:{it.user}:x {it.path}"]
-    if not it.reset_mode & stat.S_IXGRP:
-        lines.append(f"{it.reset_by}={it.reset_mode | stat.S_IXGRP:04o}")
-    directory = f"/etc/systemd/system/{unit}.d"
-    write = f"printf '%s\\n' {shlex.join(lines)} >>{directory}/{name}"
-    return [f"mkdir -p {directory}", write, "systemctl daemon-reload"]
+    return next(filter(None, (grant(it, unit, name) for grant in START_GRANTS.all.values())), [])
 
 
 def _setting_advice(it: Barrier, server: str) -> str:
@@ -125,6 +137,9 @@ def _setting_advice(it: Barrier, server: str) -> str:
     elif stat.S_ISDIR(it.mode):
         where = "in the script or setting that creates it"
     else:
-        known = (f" ({at})" for name, at in _SOCKET_SETTINGS.items() if re.search(name, server))
+        servers = sorted(
+            (*_APPLICATION_SERVERS, *SOCKET_SETTINGS.all.values()), key=lambda s: s.rank
+        )
+        known = (f" ({own.settings})" for own in servers if re.search(own.server, server))
         where = f"in the server's settings{next(known, '')}"
     return f"A restart creates {it.path} again, so admit {it.user} {where}."

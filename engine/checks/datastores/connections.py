@@ -6,10 +6,14 @@ from itertools import pairwise
 
 import msgspec
 
+from engine.checks.datastores.advice import (
+    StoreReading,
+    StoreView,
+    permission_for,
+)
 from engine.checks.datastores.fix_targets import SignalRight, client_target, closable_sessions
 from engine.checks.datastores.pool_holders import PoolHolders
 from engine.checks.datastores.sessions import Session, manual_fix
-from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import SQL_PERMISSION, Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
@@ -47,7 +51,7 @@ CONNECTIONS = Check(
     "connection limit also causes a warning. The finding is critical if one client's idle "
     "transactions hold most of an exhausted pool of PgBouncer.",
     unit="connections",
-    permission=f"{SQL_PERMISSION}, or the commands INFO and CLIENT LIST in Redis",
+    permission=f"{SQL_PERMISSION}, or {permission_for(StoreReading.CLIENTS)}",
     fault=FaultKind.USED_UP,
     cause="connections-used-up",
     follows=("database.blocked", "database.slow_queries"),
@@ -176,7 +180,7 @@ def refusal_finding(store: Store) -> CheckFinding:
         CONNECTIONS,
         FindingSeverity.CRITICAL,
         f"{store.service} refuses new clients because all of its connections are in use.",
-        command=_command(store),
+        command=store.show(StoreView.CLIENTS),
     )
 
 
@@ -201,7 +205,7 @@ def own_limit_findings(
                     f"{counted(len(own), 'connection')} and a limit of {limit}, so further ones "
                     "are refused.",
                     about=about,
-                    command=_command(store),
+                    command=store.show(StoreView.CLIENTS),
                     value=len(own),
                     limit=limit,
                     affected=(it.service for it in own),
@@ -245,7 +249,7 @@ def _finding(
         severity,
         summary,
         about=about,
-        command=_command(store),
+        command=store.show(StoreView.CLIENTS),
         value=usage.used,
         limit=usage.limit,
         session=target,
@@ -254,14 +258,4 @@ def _finding(
             f"{name}: {counted(len(own), 'connection')}, {sum(not it.is_active for it in own)} idle"
             for name, own in ranked
         ),
-    )
-
-
-def _command(store: Store) -> str:
-    if store.type is StoreType.REDIS:
-        return store.command("client", "list")
-    return store.sql(
-        "SELECT usename, application_name, client_addr, state, count(*) FROM pg_stat_activity "
-        "GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC",
-        "SHOW PROCESSLIST",
     )

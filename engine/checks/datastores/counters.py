@@ -4,7 +4,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.advice import (
+    StoreReading,
+    permission_for,
+)
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK
@@ -37,7 +40,7 @@ KEYS = Check(
     "its possible values. The finding is critical if only a millionth of the possible "
     "values is left.",
     unit="values",
-    permission="the SELECT privilege on the sequences in PostgreSQL, or the REFERENCES privilege on the tables in MySQL",
+    permission=permission_for(StoreReading.KEYS),
     fault=FaultKind.USED_UP,
 )
 
@@ -85,24 +88,10 @@ def key_findings(store: Store, keys: Sequence[KeyRange]) -> list[CheckFinding]:
             f"The key {it.name} of {store.service} has {max(0, it.maximum - it.last):,} of "
             f"{it.maximum:,} values left.",
             about=CheckedObject("sequence", it.name),
-            command=_key_command(store, it),
+            command=store.command(*store.advice.keys(it.database)),
             # Reports are encoded with signed 64-bit integers.
             value=min(it.last, 2**63 - 1),
             limit=min(it.maximum, 2**63 - 1),
         )
         for it in scarce[:MAX_FINDINGS_PER_CHECK]
     ]
-
-
-def _key_command(store: Store, key: KeyRange) -> str:
-    if store.type is StoreType.MYSQL:
-        return store.command(
-            "-e",
-            "SELECT TABLE_SCHEMA, TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES "
-            "ORDER BY 3 DESC LIMIT 10",
-        )
-    # psql takes a name that contains "=" or is a URL for a connection string.
-    name = key.database.replace("\\", "\\\\").replace("'", "\\'")
-    database = name if name.isidentifier() else f"dbname='{name}'"
-    statement = "SELECT * FROM pg_sequences ORDER BY last_value DESC NULLS LAST LIMIT 10"
-    return store.command("-d", database, "-c", statement)

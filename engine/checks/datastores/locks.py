@@ -3,6 +3,9 @@
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
+from engine.checks.datastores.advice import (
+    StoreView,
+)
 from engine.checks.datastores.fix_targets import SignalRight, blocker_target
 from engine.checks.datastores.sessions import LockKind, Session, manual_fix, session_command
 from engine.checks.datastores.sql_text import summarise
@@ -145,12 +148,12 @@ class LockHistory:
         elif root_id == PREPARED_TRANSACTION:
             about = CheckedObject("lock", "prepared transaction")
             summary = f"A prepared transaction {blocks}."
-            command = store.sql("SELECT * FROM pg_prepared_xacts", "XA RECOVER")
+            command = store.show(StoreView.PREPARED_TRANSACTIONS)
         else:
             about = CheckedObject("lock", store.service)
             summary = f"A lock {blocks} ({summarise(victims[0].statement)})."
             summary += _suspects(by_id, waiters[0])
-            command = store.sql("SELECT * FROM pg_locks", "SHOW FULL PROCESSLIST")
+            command = store.show(StoreView.LOCKS)
         severity = _severity(root, work, blocked_ms)
         if work and about in self._critical:
             severity = FindingSeverity.CRITICAL

@@ -7,6 +7,9 @@ from typing import NamedTuple
 import msgspec
 
 from engine.checks.collector import CheckContext
+from engine.checks.datastores.advice import (
+    StoreView,
+)
 from engine.checks.datastores.connections import CONNECTIONS, POOL_EXHAUSTED
 from engine.checks.datastores.fix_targets import SignalRight, stalled_target
 from engine.checks.datastores.sessions import Session, manual_fix
@@ -199,7 +202,7 @@ def stalled_holder_findings(
             FindingSeverity.CRITICAL,
             summary,
             about=CheckedObject("client", name),
-            command=store.sql("SELECT * FROM pg_stat_activity WHERE xact_start IS NOT NULL"),
+            command=store.show(StoreView.OPEN_TRANSACTIONS),
             value=len(own),
             limit=len(pool.holders),
             affected=(pool.pooler, own[0].service),
@@ -229,7 +232,7 @@ def unread_pool_findings(
                 + f". The console of {pooler} cannot be read, so it is unknown whether clients "
                 "wait, and where these sessions come from.",
                 about=CheckedObject("pooler", pooler),
-                command=store.sql("SELECT * FROM pg_stat_activity WHERE xact_start IS NOT NULL"),
+                command=store.show(StoreView.OPEN_TRANSACTIONS),
                 value=len(own),
                 affected=[pooler],
             )

@@ -68,6 +68,8 @@ class StoreProfile:
     accounts_prefer_tcp: ClassVar[bool] = False
     locks_accounts: ClassVar[bool] = False
     """Whether failed logins can lock an account."""
+    negotiates_tls: ClassVar[bool] = False
+    """Whether TLS starts inside its own protocol, so that its ports must get no TLS handshake."""
     forks_sessions: ClassVar[bool] = False
     """Whether each session is a child process, whose id is the session's."""
     statement_tool: ClassVar[str] = ""

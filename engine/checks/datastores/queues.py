@@ -5,6 +5,10 @@ from dataclasses import dataclass
 
 import msgspec
 
+from engine.checks.datastores.advice import (
+    StoreReading,
+    permission_for,
+)
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
@@ -32,7 +36,7 @@ _STALL_CONDITION = (
     "pause. A queue from which no job was ever seen to be taken causes only a warning, "
     "after it has grown for 15 minutes."
 )
-_PERMISSION = "a Redis user that may run SCAN, SCARD, SMEMBERS, LLEN, LINDEX and CLIENT LIST, or a RabbitMQ user with the monitoring tag"
+_PERMISSION = permission_for(StoreReading.QUEUES)
 STUCK_CONSUMER = Check(
     id="queue.stuck_consumer",
     title="A worker has stopped taking jobs from its queue",

@@ -4,8 +4,10 @@ from collections.abc import Sequence
 
 import msgspec
 
+from engine.checks.datastores.advice import (
+    StoreView,
+)
 from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.sql_text import verb_of
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
@@ -102,9 +104,8 @@ class WriteHistory:
             severity,
             f"{subject} is read-only because {setting.name} is on.",
             about=about,
-            command=store.sql(
-                f"SHOW {setting.name}" if about == store.server else "\\drds",
-                "SHOW GLOBAL VARIABLES LIKE '%read_only'",
+            command=store.command(
+                *store.advice.read_only(setting.name, is_global=about == store.server)
             ),
             affected=(it.service for it in sessions if setting.covers(it.user, it.database)),
         )
@@ -124,9 +125,7 @@ class WriteHistory:
                 FindingSeverity.CRITICAL if is_failing else FindingSeverity.WARNING,
                 f"{store.service} was a primary and is now a read-only replica"
                 + (", but clients still send writes to it." if is_failing else "."),
-                command=store.command("info", "replication")
-                if store.type is StoreType.REDIS
-                else store.sql("SELECT pg_is_in_recovery()", "SHOW REPLICA STATUS"),
+                command=store.show(StoreView.ROLE),
                 affected=(it.service for it in writers),
             )
         ]

@@ -4,8 +4,12 @@ from collections.abc import Sequence
 
 import msgspec
 
+from engine.checks.datastores.advice import (
+    StoreReading,
+    StoreView,
+    permission_for,
+)
 from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
@@ -16,7 +20,6 @@ SETTLE_MS = 60_000
 MAX_LAG_MS = 300_000
 SLOT_BYTES = 1 << 30
 COMMIT_WAIT_MS = 10_000
-_PERMISSION = "the role pg_monitor in PostgreSQL, the privilege REPLICATION CLIENT in MySQL, or the privilege SLAVE MONITOR in MariaDB"
 
 REPLICATION = Check(
     id="datastore.replication",
@@ -28,7 +31,7 @@ REPLICATION = Check(
     "counts as stopped, and the finding is critical if applications read old data from the replica "
     "while its primary is up.",
     unit="milliseconds",
-    permission=_PERMISSION,
+    permission=permission_for(StoreReading.REPLICATION),
     fault=FaultKind.HANG,
 )
 SLOT = Check(
@@ -97,7 +100,9 @@ def replication_findings(store: Store, state: ReplicationState) -> list[CheckFin
             if it.stopped
             else f"The replica {it.replica} is {duration(it.lag_ms)} behind its primary.",
             about=CheckedObject("replica", it.replica),
-            command=_command(store, is_on_replica=it.replica == store.service),
+            command=store.show(
+                StoreView.UPSTREAM if it.replica == store.service else StoreView.REPLICAS
+            ),
             value=it.lag_ms,
             limit=MAX_LAG_MS,
         )
@@ -145,17 +150,9 @@ def stalled_commit_findings(store: Store, sessions: Sequence[Session]) -> list[C
             FindingSeverity.CRITICAL,
             f"{store.service} has held {counted(len(waiting), 'commit')} for up to "
             f"{duration(longest_ms)}, because no synchronous replica confirms writes.",
-            command=_command(store, is_on_replica=False),
+            command=store.show(StoreView.REPLICAS),
             value=longest_ms,
             limit=COMMIT_WAIT_MS,
             affected=(it.service for it in waiting),
         )
     ]
-
-
-def _command(store: Store, *, is_on_replica: bool) -> str:
-    if store.type is StoreType.REDIS:
-        return store.command("info", "replication")
-    if is_on_replica:
-        return store.sql("SELECT * FROM pg_stat_wal_receiver", "SHOW REPLICA STATUS")
-    return store.sql("SELECT * FROM pg_stat_replication", "SHOW STATUS LIKE 'Rpl_semi_sync%'")

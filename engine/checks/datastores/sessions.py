@@ -7,7 +7,6 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.sql_text import summarise, verb_of
 from engine.checks.datastores.store import SQL_PERMISSION, Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
@@ -202,21 +201,13 @@ def is_backup_program(name: str) -> bool:
 
 def session_command(store: Store, session: Session) -> str:
     """Return the command that shows one session."""
-    return store.sql(
-        f"SELECT * FROM pg_stat_activity WHERE pid = {session.id:d}",  # noqa: S608 - A number.
-        f"SELECT * FROM information_schema.PROCESSLIST WHERE ID = {session.id:d}",  # noqa: S608
-    )
+    return store.command(*store.advice.session(session.id))
 
 
 def manual_fix(store: Store, sessions: Sequence[Session]) -> str:
     """Return the sentence that tells a person how to end sessions that the monitor may not end."""
-    ids = [f"{it.id:d}" for it in sessions[:MAX_MANUAL_SESSIONS]]
-    statement = " ".join(
-        f"CALL mysql.rds_kill({it});" if store.is_rds else f"KILL {it};" for it in ids
-    )
-    if store.type is StoreType.POSTGRES:
-        source = f"(pid) FROM unnest(ARRAY[{','.join(ids)}]) pid" if ids[1:] else f"({ids[0]})"
-        statement = f"SELECT pg_terminate_backend{source};"
+    ids = [it.id for it in sessions[:MAX_MANUAL_SESSIONS]]
+    statement = store.advice.ending_statement(ids, is_rds=store.is_rds)
     return f" Fixes may not end such sessions. To do so yourself, run: {statement}"
 
 

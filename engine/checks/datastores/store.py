@@ -5,14 +5,18 @@ from collections.abc import Iterable
 
 import msgspec
 
+from engine.checks.datastores.advice import (
+    STORE_ADVICE,
+    StoreAdvice,
+    StoreReading,
+    StoreView,
+    permission_for,
+)
 from engine.checks.datastores.settings import StoreType
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity, SessionTarget
 from engine.checks.wording import MAX_DETAILS
 
-SQL_PERMISSION = (
-    "the role pg_monitor in PostgreSQL, or the privileges PROCESS and SELECT on "
-    "performance_schema in MySQL"
-)
+SQL_PERMISSION = permission_for(StoreReading.SESSIONS)
 UNSAVED = Check(
     id="redis.unsaved",
     title="A restart of Redis could lose data",
@@ -38,6 +42,15 @@ class Store(msgspec.Struct, frozen=True):
     def server(self) -> CheckedObject:
         """The ``CheckedObject`` to use in a finding about the whole server."""
         return CheckedObject("server", self.service)
+
+    @property
+    def advice(self) -> StoreAdvice:
+        """The commands of this kind of store."""
+        return STORE_ADVICE.of(self.type) or StoreAdvice()
+
+    def show(self, view: StoreView) -> str:
+        """Return the shell command that shows ``view``."""
+        return self.command(*self.advice.views.get(view, ()))
 
     def command(self, *words: str) -> str:
         """Return the shell command that runs the store's client with further arguments."""

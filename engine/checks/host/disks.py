@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from engine.checks.container_commands import exec_prefix
 from engine.checks.host.trend import Trend
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import duration, size
@@ -127,8 +128,7 @@ class Filesystem(msgspec.Struct, frozen=True, kw_only=True):
 
     def command(self, *words: str) -> str:
         """Return a shell command that runs where the filesystem's path is valid."""
-        prefix = ("docker", "exec", self.container[:12]) if self.container else ()
-        return shlex.join((*prefix, *words))
+        return shlex.join((*exec_prefix(self.container), *words))
 
 
 def parse_mounts(mountinfo: str) -> list[Mount]:

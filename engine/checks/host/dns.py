@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
+from engine.checks.container_commands import exec_prefix
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.core.types import FaultKind
 
@@ -107,7 +108,7 @@ class DnsEvaluator:
 
 
 def _finding(lookup: NameLookup, severity: FindingSeverity, summary: str) -> CheckFinding:
-    inside = ("docker", "exec", lookup.container[:12]) if lookup.container else ()
+    inside = exec_prefix(lookup.container)
     return CheckFinding(
         check=LOOKUP.id,
         severity=severity,

@@ -9,6 +9,7 @@ from functools import partial
 import msgspec
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.container_commands import exec_prefix
 from engine.checks.fix_readings import ClientBlock
 from engine.checks.model import (
     MAX_ROUTES,
@@ -465,7 +466,7 @@ class TrafficCollector(Collector):
         files, source = found.files[name], AccessLogFiles()
         command = ["tail", "-n", "200", files[0].path]
         if service.containers and files[0].link != files[0].path:
-            command = ["docker", "exec", service.containers[0][:12], *command]
+            command = [*exec_prefix(service.containers[0]), *command]
         log = _Log(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )

@@ -23,6 +23,7 @@ class MysqlDriver(StoreDriver):
     """MySQL 8 and later, and MariaDB 10.5 and later."""
 
     type = StoreType.MYSQL
+    negotiates_tls = True
     is_sql = True
     locks_accounts = True
 

@@ -28,6 +28,7 @@ class PostgresDriver(StoreDriver):
     """PostgreSQL 12 and later."""
 
     type = StoreType.POSTGRES
+    negotiates_tls = True
     is_sql = True
     identifies_owner = True
     accounts_prefer_tcp = True

@@ -11,6 +11,7 @@ from typing import TypeVar
 import msgspec
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.container_commands import exec_prefix
 from engine.checks.datastores.consent import SessionConsent
 from engine.checks.datastores.profile import (
     Admission,
@@ -341,11 +342,10 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         words = self.profile.client(target)
         if server and not self.config.address:
             owner = processes.user_name(server) if self.profile.identifies_owner else ""
-            user = ("-u", owner) if owner else ()
             if server.container:
-                words[:0] = ("docker", "exec", "-i", *user, server.container[:12])
+                words[:0] = exec_prefix(server.container, owner, has_input=True)
             elif not self.profile.is_open_by_default:
-                words[:0] = ("sudo", *user)
+                words[:0] = ("sudo", "-u", owner) if owner else ("sudo",)
         return Store(self.service, self.type, tuple(words))
 
 

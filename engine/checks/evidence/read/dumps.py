@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from engine.checks.collector import CheckUnavailableError
+from engine.checks.container_commands import container_commands
 from engine.checks.evidence.stacks import (
     SLOW_LOG_WINDOW_S,
     ThreadStack,
@@ -109,7 +110,7 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     if container:
         # The ids on this machine differ from those in a container that has a user namespace.
         owner = f"{_inner_id(pid, 'uid', uids[1])}:{_inner_id(pid, 'gid', gids[1])}"
-        command = ["docker", "exec", "--user", owner, container, tool, str([pid, *inner][-1])]
+        command = [*container_commands().exact(container, owner), tool, str([pid, *inner][-1])]
         output = _output([*command, "Thread.print"], deadline_s)
     elif uids[1] == 0 and _confinement(pid) != _confinement(identity.own_pid()):
         raise CheckUnavailableError("the JVM runs as root in a sandbox, which jcmd would not be in")

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.profile import profile_of
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS, find_server
-from engine.checks.datastores.settings import StoreType
 from engine.checks.synthetic.certificates import (
     Certificate,
     TlsEndpoint,
@@ -178,9 +178,7 @@ def tls_listeners(services: Sequence[ServiceTarget]) -> tuple[list[TlsEndpoint],
             tables[network] = _listening_sockets(main)
         server = find_server(service, services) if tables[network] else None
         # SQL servers negotiate TLS in their own protocol, and MySQL blocks hosts that fail at it.
-        if not tables[network] or (
-            server and server.type in (StoreType.MYSQL, StoreType.POSTGRES, StoreType.PGBOUNCER)
-        ):
+        if not tables[network] or (server and profile_of(server.type).negotiates_tls):
             continue
         foreign = {pid for it in services if it.name != service.name for pid in it.pids}
         processes = list(process_tree(main, skip=foreign))[:MAX_LISTENING_PROCESSES]

@@ -1,4 +1,4 @@
-"""Reads the recent output of a container or a systemd unit, for a single run of the checks."""
+"""Reads the recent output that a platform keeps of a service, for a single run of the checks."""
 
 import os
 import shlex
@@ -6,11 +6,10 @@ import shlex
 from engine.checks.collector import ServiceTarget
 from engine.checks.traffic.formats import AccessLogParser, Request, stamp_seconds
 from engine.checks.traffic.read.processes import process_tree
+from engine.checks.traffic.recent_output import RECENT_OUTPUTS, OutputCommands
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
 
-MAX_LINES = 3_000
-MAX_CONTAINERS = 4
 TIMEOUT_S = 4.0
 
 
@@ -20,21 +19,13 @@ def recent_requests(service: ServiceTarget) -> tuple[list[Request], int, str]:
     The third value is a shell command that prints them. There are no requests if the output cannot
     be read.
     """
-    if service.containers:
-        shown = ["docker", "logs", "--tail=200", service.containers[0][:12]]
-        commands = [
-            ["docker", "logs", "--timestamps", f"--tail={MAX_LINES}", "--", it]
-            for it in service.containers[:MAX_CONTAINERS]
-        ]
-    else:
-        matches = [f"_PID={it}" for pid in service.pids for it in process_tree(pid)]
-        shown = ["journalctl", "--boot", "--lines=200", *matches]
-        options = ["--boot", "--quiet", "--output=short-unix", f"--lines={MAX_LINES}"]
-        commands = [["journalctl", *options, *matches]] if matches else []
+    pids = [] if service.containers else [it for pid in service.pids for it in process_tree(pid)]
+    offers = (it(service.containers, pids) for it in RECENT_OUTPUTS.all.values())
+    commands, shown, header_end = next(filter(None, offers), OutputCommands([], []))
     parser, timed = AccessLogParser(), list[tuple[float, Request]]()
     for line in (line for it in commands for line in _output_of(it)):
         stamp, _, text = line.partition(b" ")
-        request = parser.parse(text if service.containers else text.partition(b": ")[2])
+        request = parser.parse(text.partition(header_end)[2] if header_end else text)
         if request is not None:
             request.stamp = stamp.decode(errors="replace")
             if (at_s := stamp_seconds(request.stamp)) is not None:

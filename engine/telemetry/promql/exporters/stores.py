@@ -6,6 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
 from engine.checks.datastores import connections, counters, locks, replication, sessions
+from engine.checks.datastores.advice import (
+    StoreView,
+)
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.checks.datastores.read_only import READ_ONLY, ReadOnlySetting, WriteHistory, WriteState
 from engine.checks.datastores.replication import ReplicationLink, ReplicationState
@@ -156,7 +159,7 @@ class SqlChecks(StoreChecks):
 def _session_findings(store: Store, values: Mapping[str, float]) -> Iterator[CheckFinding]:
     """Yield the findings about locks and transactions. Exporters count sessions but do not name them."""
     idle_ms, open_ms = (int(1_000 * values.get(it, 0)) for it in ("idle_s", "open_s"))
-    command = store.sql("SELECT * FROM pg_stat_activity ORDER BY xact_start", "SHOW PROCESSLIST")
+    command = store.show(StoreView.SESSIONS)
     # On a busy server some queries always wait for a moment, but no transaction grows old.
     is_held = max(idle_ms, open_ms) >= locks.PILE_UP_MS
     if (waiting := int(values.get("waiting", 0))) >= 2 and (is_held or "open_s" not in values):
