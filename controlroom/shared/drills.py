@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from controlroom.shared.row_accessors import drill_passed
+from engine.stream import legacy_rows
 from engine.stream.state import ScreenState
 
 __all__ = [
@@ -39,8 +40,11 @@ class DrillResultMessage(NamedTuple):
 
 def all_drills(state: ScreenState) -> list[DrillChoice]:
     """Return the drills available on this fleet. Empty if the fleet does not allow drills."""
-    rows = state.drill.offers if state.drill is not None else ()
-    return [DrillChoice(*row.partition(" ")[::2]) for row in rows]
+    if state.drill is None:
+        return []
+    return [
+        DrillChoice(*it) for it in state.drill.choices or legacy_rows.drill_choices(state.drill)
+    ]
 
 
 def available_drills(state: ScreenState) -> list[DrillChoice]:

@@ -1,14 +1,13 @@
 """Accessors for values in the rows of state that the engine streams to UI clients. No I/O.
 
 Display texts may be reworded, so each value has its own column. Older engines and their state
-histories lack those columns. Only this module parses display text, and only as a fallback when the
-column is missing.
+histories lack those columns. For these, ``engine.stream.legacy_rows`` parses the text.
 """
 
 from typing import NamedTuple
 
 from engine.core.types import AssessmentVerdict
-from engine.stream.labels import DRIFT_NOT_CHECKED
+from engine.stream import legacy_rows
 from engine.stream.state import (
     UNVERIFIED_STATUS,
     DeployRow,
@@ -49,9 +48,7 @@ def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     agents = state.agents.values()
     if any(agent.convicted is not None for agent in agents):
         return tuple(agent.id for agent in agents if agent.convicted)
-    # Older engines lack the column and report this in a notice.
-    said = " is convicted"
-    return tuple(it.removesuffix(said) for it in state.notices if it.endswith(said))
+    return legacy_rows.quarantined_agents(state.notices)
 
 
 def cause_text(row: IncidentRow) -> str:
@@ -63,26 +60,19 @@ def cause_text(row: IncidentRow) -> str:
 
 def suspect_of(row: IncidentRow) -> str:
     """Return the most likely root-cause service, or an empty string if there is none."""
-    if row.suspect is not None:
-        return row.suspect
-    # Older engines lack the column, but each hypothesis starts with the service name.
-    return row.hypotheses[0].partition(" ")[0] if row.hypotheses else ""
+    return legacy_rows.suspect(row) if row.suspect is None else row.suspect
 
 
 def target_of(row: IncidentRow, state: ScreenState) -> str:
     """Return the first service that the plan changes, or an empty string if it is unknown."""
-    if row.target is not None:
-        return row.target
-    # Older engines lack the column, so take the first service named in the plan's text.
-    return next((it for it in row.plan.replace(",", " ").split() if it in state.services), "")
+    return legacy_rows.plan_target(row, state.services) if row.target is None else row.target
 
 
 def plan_title(row: IncidentRow) -> str:
     """Return the steps of an incident's plan without their details."""
     if row.brief is not None and row.brief.fix:
         return "; ".join(it.text for it in row.brief.fix)
-    # Older engines and stored states lack the brief, but the details are in parentheses.
-    return row.plan.partition(" (")[0]
+    return legacy_rows.plan_title(row)
 
 
 # --- the timeline and the ledger ------------------------------------------------------------------
@@ -90,17 +80,14 @@ def plan_title(row: IncidentRow) -> str:
 
 def title_of(entry: TimelineEntry) -> str:
     """Return the top suspect of a diagnosis or the actions of a proposal."""
-    # Older engines lack the column, but the text starts with the title.
-    end = "," if entry.kind == "diagnosed" else ";"
-    return entry.title or entry.text.partition(" (")[0].partition(end)[0]
+    return entry.title or legacy_rows.title(entry)
 
 
 def verdict_of(entry: TimelineEntry) -> str:
     """Return an agent's vote on a plan (accept, reject or abstain), or "" if ``entry`` is no vote."""
     if entry.kind != "assessed":
         return ""
-    # Older engines lack the column, but the text starts with the verdict.
-    return entry.outcome or entry.text.partition(":")[0].partition(" ")[0]
+    return entry.outcome or legacy_rows.verdict(entry)
 
 
 def accepts(entry: TimelineEntry) -> bool:
@@ -118,8 +105,7 @@ def closed_as_resolved(entry: TimelineEntry) -> bool:
 
 def culprit_of(entry: TimelineEntry) -> str:
     """Return the name of the agent that a timeline entry reports as quarantined for misbehaving."""
-    # Older engines lack the column, but the text starts with the name and a colon.
-    return ", ".join(entry.about) or entry.text.partition(":")[0]
+    return ", ".join(entry.about) or legacy_rows.culprit(entry)
 
 
 def concerns(entry: TimelineEntry, name: str) -> bool:
@@ -149,8 +135,7 @@ def parse_operation(operation: str) -> BatchOperation:
 
 def drill_passed(row: DrillRow) -> bool:
     """Check whether the most recent drill passed."""
-    # Older engines lack the column, but mark a failure with a symbol in the text.
-    return row.passed if row.passed is not None else "✖" not in row.last
+    return legacy_rows.drill_passed(row) if row.passed is None else row.passed
 
 
 def deploy_failed(row: DeployRow) -> bool:
@@ -160,10 +145,8 @@ def deploy_failed(row: DeployRow) -> bool:
 
 def has_drifted(row: DeployRow) -> bool:
     """Check whether an environment has drifted from what was deployed."""
-    if row.drifted is not None:
-        return row.drifted
-    # Either the engine is older and lacks the column, or drift has not been checked.
-    return row.drift not in ("", "none", DRIFT_NOT_CHECKED)
+    # The column is also null while drift has not been checked.
+    return legacy_rows.has_drifted(row) if row.drifted is None else row.drifted
 
 
 def split_health(entry: str) -> tuple[Health, str]:

@@ -362,10 +362,11 @@ class _ReportSections:
         done = [by for by in it.done if by.service in suspects or not found.suspects]
         for change in ([by for by in done if by.kind != STARTED] or done)[:1]:
             what = "restarted" if change.kind == STARTED else f"{change.ref} was released"
+            subject = change.service
             if change.kind != STARTED and is_rollback(change, self._report.changes):
+                subject = subject or "The release"
                 what = f"was rolled back to {change.ref},"
             when = format_offset(change.at_s - found.at_s, "that page")
-            subject = change.service or ("The release" if what.startswith("was ") else "")
             lines.append(f"{subject} {what} {when}.".strip())
         return lines
 

@@ -95,8 +95,8 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
         return f"{subject} was {'added' if new else 'removed'}"
     if old.content == new.content:
         return f"The permissions of {name} changed from {file_access(old)} to {file_access(new)}"
-    versions = [mask_label(it.version, redact, MAX_VERSION_CHARS) for it in (old, new)]
-    if all(versions) and versions[0] != versions[1]:
+    if is_version_change(old, new, redact):
+        versions = [mask_label(it.version, redact, MAX_VERSION_CHARS) for it in (old, new)]
         return f"{subject} changed from {versions[0]} to {versions[1]}"
     names = list(dict.fromkeys(_VARIABLE_NAME.findall(diff)))
     if part.format is ContentFormat.VARIABLES and names:
@@ -105,6 +105,16 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
         place = f" in {name}" if "/" in name else ""
         return f"The {'variables' if names[1:] else 'variable'} {listed} changed{place}"
     return f"{subject} changed"
+
+
+def is_version_change(old: Part | None, new: Part | None, redact: Redactor) -> bool:
+    """Check whether a change of a service's part is described by its two versions."""
+    if old is None or new is None or old.content == new.content:
+        return False
+    if new.service == HOST or new.name.startswith(EDITED_CODE):
+        return False
+    before, after = (mask_label(it.version, redact, MAX_VERSION_CHARS) for it in (old, new))
+    return bool(before and after) and before != after
 
 
 def _host_summary(old: Part | None, new: Part | None, name: str, diff: str) -> str:

@@ -5,6 +5,7 @@ import msgspec
 from engine.changes.machine.permissions import PathAccess, PermissionChange
 from engine.changes.observer import ChangeOwner
 from engine.core.codec import digest_of, encode
+from engine.core.limitation import Limitation
 from engine.core.types import (
     ChangeDeclared,
     ChangeKind,
@@ -83,6 +84,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """None if an orchestrator restores the part, or if the part cannot be restored."""
     permissions: PermissionChange | None = None
     """Set if the change is one of a path's owner or mode."""
+    is_version_change: bool | None = None
+    """Whether ``summary`` reports only the two versions. None in a change of an earlier release."""
 
     @property
     def id(self) -> Digest:
@@ -263,3 +266,5 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The current state of each path whose owner or mode is the subject of one of ``changes``."""
     scanned_after_exit: tuple[str, ...] = ()
     """The services without a process for which all changes up to the exit have been read."""
+    limitations: tuple[Limitation, ...] = ()
+    """The parts of each sentence in ``unreadable``. A node of an earlier release sends none."""

@@ -128,6 +128,8 @@ class PartsReading(msgspec.Struct, frozen=True, kw_only=True):
     """The parts whose known state is dropped without a change. If they are in ``parts``, they start again."""
     is_complete: bool = False
     """Whether an observer of the machine has read its whole subject, which then counts as compared."""
+    remedies: dict[str, str] = {}
+    """What the user can do about some of the sentences in ``unreadable``."""
 
 
 class Observer(ABC):

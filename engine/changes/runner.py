@@ -22,6 +22,7 @@ from engine.changes.observer import Observer, Part, PartsReading
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.core.clock import Clock
+from engine.core.limitation import Limitation
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.types import Digest
@@ -51,7 +52,7 @@ class _ObserverRun:
         self.started = self.finished = 0
         """The number of readings that have begun, and that have been compared or have failed."""
         self.error = ""
-        self.unreadable: tuple[str, ...] = ()
+        self.unreadable: tuple[Limitation, ...] = ()
         self.is_complete = False
         self.restores: set[str] | None = None
         """The services for which the observer has returned a restorable part. None before its first result."""
@@ -183,10 +184,12 @@ class ChangeRecorder:
         """Save what the tracker has produced, and replace the report if it differs."""
         is_changed = bool(self._tracker.output.services) or not self.report.at_ms
         self.stored.save()
+        limitations = self._limitations()
         report = replace(
             self.report,
             readings=self._readings,
-            unreadable=self._unreadable(),
+            unreadable=tuple(self._masked(it.text) for it in limitations),
+            limitations=tuple(it.with_texts(self._masked) for it in limitations),
             compared=self._compared_subjects(),
             scanned_after_exit=tuple(
                 service
@@ -284,7 +287,10 @@ class ChangeRecorder:
                 run.error = _describe(error)
                 continue
             reading = _of_services(task.result(), names)
-            run.error, run.unreadable, run.is_complete = "", reading.unreadable, reading.is_complete
+            run.error, run.is_complete = "", reading.is_complete
+            run.unreadable = tuple(
+                Limitation(it, reading.remedies.get(it, "")) for it in reading.unreadable
+            )
             run.restores = (run.restores or set()) | {
                 it.service for it in reading.parts if it.restore
             }
@@ -328,18 +334,20 @@ class ChangeRecorder:
         runs = (it for it in self._runs if it.is_complete and not it.error)
         return self._tracker.compared_since(it.observer.name for it in runs)
 
-    def _unreadable(self) -> tuple[str, ...]:
-        sentences = [
+    def _limitations(self) -> list[Limitation]:
+        found = [
             *(
-                f"Changes to {it.observer.name} cannot be seen: {it.error.rstrip('.')}."
+                Limitation(f"Changes to {it.observer.name} cannot be seen: {it.error.rstrip('.')}.")
                 for it in self._runs
                 if it.error
             ),
-            *self.stored.gaps(),
-            *(sentence for it in self._runs for sentence in it.unreadable),
+            *self.stored.limitations(),
+            *(limitation for it in self._runs for limitation in it.unreadable),
         ]
-        distinct = list(dict.fromkeys(sentences))[:MAX_UNREADABLE]
-        return tuple(mask_label(it, self._redact, MAX_SENTENCE_CHARS) for it in distinct)
+        return list(dict.fromkeys(found))[:MAX_UNREADABLE]
+
+    def _masked(self, text: str) -> str:
+        return mask_label(text, self._redact, MAX_SENTENCE_CHARS)
 
 
 def _of_services(reading: PartsReading, services: Collection[str]) -> PartsReading:

@@ -33,4 +33,5 @@ def status_releases(
             diff=f"--- {NAME}\n+++ {NAME}\n@@ -1,1 +1,1 @@\n-{old}\n+{new}",
             loaded_ms=at_ms,
             node=node,
+            is_version_change=True,
         )

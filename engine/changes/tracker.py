@@ -12,6 +12,7 @@ from engine.changes.diffs import (
     MAX_NAME_CHARS,
     MAX_VERSION_CHARS,
     file_access,
+    is_version_change,
     masked_details,
     masked_diff,
     summary_of,
@@ -34,6 +35,7 @@ from engine.changes.undo_steps import undo_step
 from engine.checks.collector import ServiceTarget
 from engine.checks.wording import counted
 from engine.core.codec import digest_of, encode
+from engine.core.limitation import Limitation
 from engine.core.types import (
     ChangeInitiator,
     ChangeKind,
@@ -271,6 +273,10 @@ class ChangeTracker:
 
     def gaps(self) -> list[str]:
         """Return one sentence for each part whose changes are not recorded or cannot be undone."""
+        return [it.text for it in self.limitations()]
+
+    def limitations(self) -> list[Limitation]:
+        """Return why the changes of some parts are not recorded or cannot be undone."""
         read_only: dict[str, list[str]] = {}
         for part in self._parts.values():
             if part.restore and part.is_read_only:
@@ -278,18 +284,26 @@ class ChangeTracker:
         volatile = (key for key in self._held if self._rates[key].is_volatile)
         return [
             *(
-                f"{self._label(name)} of {service} changes all the time, so its changes are neither "
-                "recorded nor undone. If it is data, add it to [changes] ignore."
+                Limitation(
+                    f"{self._label(name)} of {service} changes all the time, so its changes are "
+                    "neither recorded nor undone.",
+                    "If it is data, add it to [changes] ignore.",
+                )
                 for service, _, name in volatile
             ),
             *(
-                f"{it} has more than {MAX_PARTS:,} files and other parts. Further ones are not tracked."
+                Limitation(
+                    f"{it} has more than {MAX_PARTS:,} files and other parts.",
+                    "Further ones are not tracked.",
+                )
                 for it in sorted(self._overfull)
             ),
             *(
-                f"Changes to {self._label(names[0])}"
-                + (f" and {counted(len(names) - 1, 'other file')}" if names[1:] else "")
-                + f" of {service} are recorded, but cannot be undone without write access."
+                Limitation(
+                    f"Changes to {self._label(names[0])}"
+                    + (f" and {counted(len(names) - 1, 'other file')}" if names[1:] else "")
+                    + f" of {service} are recorded, but cannot be undone without write access."
+                )
                 for service, names in read_only.items()
             ),
         ]
@@ -522,6 +536,7 @@ class ChangeTracker:
             node=self._node,
             undo_step=undo_step(new, old, lambda it: self._label(it, MAX_STEP_CHARS)),
             permissions=permissions,
+            is_version_change=is_version_change(old, new, self._redact),
         )
 
     def _with_further(self, change: Change, further: Sequence[_Difference]) -> Change:
@@ -530,6 +545,7 @@ class ChangeTracker:
             change,
             summary=f"{change.summary}, and {counted(len(further), 'more part')} changed",
             diff="\n".join((change.diff, "Changed at the same time:", *names)),
+            is_version_change=False,
         )
 
     def _label(self, text: str, limit: int = MAX_NAME_CHARS) -> str:

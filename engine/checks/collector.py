@@ -16,6 +16,7 @@ from engine.checks.model import (
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
+from engine.core.limitation import Limitation
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
@@ -24,10 +25,11 @@ from engine.topology.peers import Peers
 class CheckUnavailableError(Exception):
     """A collector cannot read its subject."""
 
-    def __init__(self, reason: str, permission: str = "") -> None:
-        """Give the reason and, if access was denied, the permission that is needed."""
-        super().__init__(reason)
-        self.reason = reason
+    def __init__(self, reason: str, permission: str = "", *, remedy: str = "") -> None:
+        """Give the reason, any known remedy and, if access was denied, the permission that is needed."""
+        self.limitation = Limitation(reason, remedy)
+        self.reason = self.limitation.text
+        super().__init__(self.reason)
         self.permission = permission
 
 

@@ -10,6 +10,8 @@ from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
+from engine.core.legacy_text import limitation_in
+from engine.core.limitation import Limitation
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap
@@ -283,16 +285,22 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Whether only some objects are left out, so that the results for all others remain valid."""
     empty_reason: str = ""
     """Why the last run had nothing to check."""
+    limitation: Limitation | None = None
+    """The parts of ``error``. A node of an earlier release sends none."""
+
+    def because(self, limitation: Limitation) -> "CollectorStatus":
+        """Return this status with ``limitation`` as the reason why its checks cannot run."""
+        return msgspec.structs.replace(self, error=limitation.text, limitation=limitation)
 
     @property
     def problem(self) -> str:
-        """The first sentence of ``error``."""
-        return self.error.rstrip(".").partition(". ")[0]
+        """Why the checks cannot run, without the remedy and without a full stop."""
+        return (self.limitation or limitation_in(self.error)).problem.rstrip(".")
 
     @property
     def remedy(self) -> str:
-        """The rest of ``error``. Collectors, also those of older nodes, send both as one text."""
-        return self.error.rstrip(".").partition(". ")[2]
+        """How to make the checks run, without a full stop. Empty if that is not known."""
+        return (self.limitation or limitation_in(self.error)).remedy.rstrip(".")
 
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

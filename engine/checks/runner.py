@@ -19,6 +19,7 @@ from engine.checks.collector import (
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import Clock
+from engine.core.limitation import Limitation
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.priority import lower_thread_priority
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
@@ -166,7 +167,7 @@ class CheckScheduler:
             # This process also executes fixes and freezes, so a broken check must not end it.
             log.exception("collectors_not_created")
             reason = f"they could not be set up ({type(error).__name__})"
-            self._missing = [CollectorStatus(name="checks", checks=(), error=reason)]
+            self._missing = [CollectorStatus(name="checks", checks=()).because(Limitation(reason))]
             return []
         fresh = {it.name: it for it in offered if it.name not in self._collectors}
         added = list(fresh.values())[: MAX_COLLECTORS - len(self._collectors)]
@@ -174,7 +175,9 @@ class CheckScheduler:
         reason = (
             f"a machine has at most {MAX_COLLECTORS} groups of checks, so {len(left)} do not run"
         )
-        self._missing = [CollectorStatus(name=it, checks=(), error=reason) for it in left[:1]]
+        self._missing = [
+            CollectorStatus(name=it, checks=()).because(Limitation(reason)) for it in left[:1]
+        ]
         for collector in added:
             self._collectors[collector.name] = collector
             self._builder.add(collector)
@@ -259,7 +262,8 @@ class CheckScheduler:
                 collector, replace(result, unavailable=parts), self._clock.unix_ms()
             )
         except CheckUnavailableError as error:
-            self._builder.record_failure(collector, error.reason, error.permission)
+            why = error.limitation
+            self._builder.record_failure(collector, why.problem, error.permission, why.remedy)
         except PermissionError as error:
             self._builder.record_failure(collector, str(error), "root")
         except Exception as error:

@@ -26,6 +26,7 @@ from engine.checks.store_roles import StoreRole
 from engine.checks.traffic.blocking import parse_address
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
+from engine.core.limitation import Limitation
 from engine.core.redaction import redact_output
 from engine.topology.health import Availability, ExternalHealth, SiteHealth
 from engine.topology.model import SystemMap  # noqa: TC001
@@ -114,7 +115,7 @@ class ReportBuilder:
         failed = tuple(it for it in result.failed if (it.service, it.name) not in ignored)
         state.failed, state.sockets = failed[:MAX_READINGS], result.sockets[:MAX_READINGS]
         state.unavailable = tuple(
-            replace(it, error=self._text(it.error) or "the check cannot run")
+            self._unavailable(it, it.limitation or Limitation(it.error))
             for it in result.unavailable[:MAX_FINDINGS]
         )
         skipped = {
@@ -125,14 +126,27 @@ class ReportBuilder:
         }
         state.checked |= frozenset(collector.checks) - skipped
         state.status = replace(
-            state.status, checks=collector.covered, ran_ms=now_ms, error="", permission=""
+            state.status,
+            checks=collector.covered,
+            ran_ms=now_ms,
+            error="",
+            permission="",
+            limitation=None,
         )
 
-    def record_failure(self, collector: Collector, reason: str, permission: str = "") -> None:
+    def record_failure(
+        self, collector: Collector, reason: str, permission: str = "", remedy: str = ""
+    ) -> None:
         """Record that a collector cannot run. Its findings are hidden, but they keep their onsets."""
         state = self._states[collector.name]
-        error = self._text(reason) or "the check cannot run"
-        state.status = replace(state.status, error=error, permission=permission)
+        status = replace(state.status, permission=permission)
+        state.status = self._unavailable(status, Limitation(reason, remedy))
+
+    def _unavailable(self, status: CollectorStatus, limitation: Limitation) -> CollectorStatus:
+        """Return ``status`` with the limited and redacted texts of ``limitation``."""
+        if not (error := self._text(limitation.text)):
+            return status.because(Limitation("the check cannot run"))
+        return replace(status, error=error, limitation=limitation.with_texts(self._text))
 
     def report(self, now_ms: int) -> CheckReport:
         """Return the current findings, worst and oldest first, and the status of each collector."""

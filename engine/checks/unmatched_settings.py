@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from engine.checks.collector import CheckContext, Collector, CollectorResult
 from engine.checks.model import CollectorStatus
 from engine.checks.settings import ChecksConfig
+from engine.core.limitation import Limitation
 from engine.host import files
 
 
@@ -25,8 +26,7 @@ class SettingsCollector(Collector):
                 CollectorStatus(
                     name=f"setting {key} ({value})",
                     checks=(),
-                    error=f"{fact}. Correct or remove the entry.",
-                )
+                ).because(Limitation(fact, "Correct or remove the entry."))
                 for key, value, fact in self._unmatched(context)
             )
         )

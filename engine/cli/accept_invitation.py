@@ -18,8 +18,8 @@ from engine.core.net.certificates import fingerprint_of
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, InvitationAccepted, Operation
 from engine.stream.invitation import OperatorInvitation, read_invitation
-from engine.stream.link import ANOTHER_ENGINE, EngineUnavailable, describe_connection_error
-from engine.stream.remote import NotAdmitted, RemoteEngine, find_remote_engine
+from engine.stream.link import EngineUnavailable, describe_connection_error
+from engine.stream.remote import NotAdmitted, RemoteEngine, WrongEngine, find_remote_engine
 from engine.stream.saved_engines import SavedEngine, SavedEngines, is_name
 
 __all__ = ["accept", "forget"]
@@ -155,9 +155,7 @@ async def _replace_one_time_key(
                 "this invitation was already used, or is revoked, damaged or expired; "
                 f"{_reinvite_hint(invitation)}"
             ) from None
-        except EngineUnavailable as error:
-            if ANOTHER_ENGINE not in str(error):
-                raise
+        except WrongEngine:
             raise CommandError(
                 "this invitation is damaged, or is not for the engine at "
                 f"{invitation.address}. Paste the line again, or "

@@ -198,7 +198,6 @@ def _report(found: Verification, *, advises_undo: bool) -> list[str]:
             lines.append(f"Change {change.short_id} is already undone.")
         elif advises_undo:
             advice = undo_advice(change)
-            lines.append(
-                f"To undo it, {advice}" if advice.startswith("run") else capitalize_first(advice)
-            )
+            is_command = change.can_undo or (change.undo_command and change.owner is None)
+            lines.append(f"To undo it, {advice}" if is_command else capitalize_first(advice))
     return lines

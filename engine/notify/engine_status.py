@@ -64,6 +64,8 @@ class EscalationAlarm(msgspec.Struct, frozen=True):
     cause_status: str = ""
     """``confirmed``, ``suspected`` or ``unknown``. Empty for an alarm about the swarm itself."""
     finding: ShownFinding | None = None
+    ends_with_command: bool = False
+    """Whether ``remedy`` ends with a command, of which any further text would become a part."""
 
     @property
     def in_words(self) -> str:
@@ -290,6 +292,8 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     sites: tuple[str, ...] = ()
     """The host names with which the incident's headline begins."""
     page: PageOutline | None = None
+    ends_with_command: bool = False
+    """Whether ``do`` ends with a command."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

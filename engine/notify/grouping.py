@@ -391,6 +391,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             else ""
             if worst.shared
             else worst.left,
+            ends_with_command=worst.last.ends_with_command and stage is not NotificationStage.OVER,
             asked=sum(case.asked for case in cases),
             waits_until_ms=worst.last.waits_until_ms if stage is NotificationStage.ASKS else 0,
             well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,

@@ -100,6 +100,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """When users were served again, if that is known to precede ``ended_ms``."""
     page: PageOutline | None = None
     """What a phone shows of ``facts``. None if it shows all of them."""
+    ends_with_command: bool = False
+    """Whether ``do`` ends with a command, of which a full stop would become a part."""
 
     @property
     def is_over(self) -> bool:
@@ -115,7 +117,13 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     def digest(self) -> str:
         """A hash of the content, which changes whenever the text does."""
         lasting = msgspec.structs.replace(
-            self, settled=False, ongoing="", what_changed=None, announces_note=False, cause=None
+            self,
+            settled=False,
+            ongoing="",
+            what_changed=None,
+            announces_note=False,
+            cause=None,
+            ends_with_command=False,
         )
         return digest_of("message", encode(lasting)).hex()[:16]
 
@@ -152,8 +160,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     def _whole_headline(self) -> str:
         if self.announces_note:
             return f"{self._prefix} Note from {self.note}"
-        advice = self._advice
-        if RUN_PREFIX.lower() in advice.lower():  # A full stop would become part of the command.
+        advice = self.advice
+        if self.ends_with_command and self._is_step_due:
             return f"{_sentences(self.heading, self.title)}. {advice}"
         return f"{_sentences(self.heading, self.title, advice)}."
 
@@ -173,19 +181,23 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def status(self) -> str:
         """The incident's state, followed by the recipient's next step if there is one."""
-        return _sentences(self.state, self._advice)
+        return _sentences(self.state, self.advice)
 
     @property
     def _prefix(self) -> str:
         return f"{'TEST, ignore this: ' if self.is_test else ''}[{self.reference}]"
 
     @property
-    def _advice(self) -> str:
+    def _is_step_due(self) -> bool:
+        return bool(self.do) and not self.is_over and (self.stage.is_urgent or self.awaits_operator)
+
+    @property
+    def advice(self) -> str:
         """The recipient's next step, or else what the incident is waiting for."""
         unless_done = self.do and f"If not done yet: {self.do[:1].lower()}{self.do[1:]}"
         if self.is_over:
             return _sentences(unless_done, self.ongoing and f"Note: {self.ongoing}")
-        if (self.stage.is_urgent or self.awaits_operator) and self.do:
+        if self._is_step_due:
             # Users have recovered, so somebody may already have taken this step.
             is_likely_done = self.well_since_ms and self.stage is NotificationStage.PEOPLE
             return unless_done if is_likely_done else capitalize_first(self.do)

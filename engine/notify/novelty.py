@@ -199,13 +199,11 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         # While a confirmed cause lasts, further failures are most likely its effects.
         is_explained = trouble.cause_status == "confirmed" and trouble.do
         is_for_people = trouble.stage is NotificationStage.PEOPLE and failure.service
-        return msgspec.structs.replace(
-            trouble,
-            title=f"New failure: {failure.text}{ALREADY_OPEN}{trouble.title}",
-            do=f"Check {failure.service} first"
-            if is_for_people and not is_explained
-            else trouble.do,
-        )
+        if is_for_people and not is_explained:
+            step = f"Check {failure.service} first"
+            trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=False)
+        title = f"New failure: {failure.text}{ALREADY_OPEN}{trouble.title}"
+        return msgspec.structs.replace(trouble, title=title)
 
     def _is_new(
         self, failure: Failure, trouble: OpenProblem, causes: CauseHistory, now_ms: int

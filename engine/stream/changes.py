@@ -85,6 +85,8 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     """The name that the service shares with its instances on other nodes, if it has any."""
     reverses: str = ""
     """In an incident's list, the id of the earlier change that somebody took back with this one."""
+    is_version_change: bool | None = None
+    """Whether ``summary`` reports only the two versions. Null in a change of an earlier release."""
 
     @property
     def label(self) -> str:

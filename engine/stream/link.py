@@ -349,12 +349,17 @@ def _reason(refused: InvalidStatus) -> str:
     return said if said.isprintable() else ""
 
 
+def is_wrong_cluster(refused: InvalidStatus) -> bool:
+    """Check whether the engine rejected a token because it was signed for another cluster."""
+    return _reason(refused) == WRONG_CLUSTER
+
+
 def describe_connection_error(error: Exception) -> str:
     """Return a readable explanation of a connection error."""
     match error:
         case InvalidStatus() if _reason(error) == KEY_NOT_ACCEPTED:
             return "your key is no longer valid"
-        case InvalidStatus() if _reason(error) == WRONG_CLUSTER:
+        case InvalidStatus() if is_wrong_cluster(error):
             return ANOTHER_ENGINE
         case InvalidStatus() if error.response.status_code == 401:
             return "the engine rejected the token"

@@ -22,6 +22,7 @@ from engine.stream.link import (
     StreamSubscription,
     connected,
     describe_connection_error,
+    is_wrong_cluster,
 )
 from engine.stream.local_instances import live_instances
 from engine.stream.saved_engines import SavedEngine, SavedEngines
@@ -44,6 +45,10 @@ REPLY_TIMEOUT_S = 15.0
 
 class NotAdmitted(EngineUnavailable):
     """The engine is reachable but does not accept this key."""
+
+
+class WrongEngine(EngineUnavailable):
+    """The engine at the saved address belongs to another cluster."""
 
 
 class RemoteEngine:
@@ -132,7 +137,7 @@ class RemoteEngine:
                         )
         except InvalidStatus as error:
             if error.response.status_code != 401:
-                raise EngineUnavailable(
+                raise (WrongEngine if is_wrong_cluster(error) else EngineUnavailable)(
                     f"{self.known.url}: {describe_connection_error(error)}"
                 ) from None
             raise NotAdmitted(

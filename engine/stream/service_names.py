@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from engine.stream import legacy_rows
 from engine.stream.state import MapLine, ScreenState, ServiceRow
 
 
@@ -32,7 +33,7 @@ def line_texts(state: ScreenState, line: MapLine) -> tuple[str, str]:
     row = state.services.get(line.name) if line.kind == "service" else None
     if row is None:
         return line.name, line.detail
-    facts = (
-        it for it in line.detail.split("; ") if not row.service or it != f"on node {row.place}"
-    )
-    return row.label, "; ".join(filter(None, (row.role, *facts)))
+    detail = line.detail_without_node if row.service else line.detail
+    if detail is None:
+        detail = legacy_rows.detail_without_node(line, row.place)
+    return row.label, "; ".join(filter(None, (row.role, detail)))

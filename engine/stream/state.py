@@ -149,6 +149,8 @@ class TimelineEntry(StreamRow, frozen=True):
     """The services and agents that the event concerns, most important first."""
     title: str = ""
     """The top suspect of a diagnosis or the actions of a proposal, without the details in ``text``."""
+    note: tuple[str, str] | None = None
+    """For a note that the notifier has relayed, its author and its text. Otherwise null."""
 
 
 class IncidentRow(StreamRow, frozen=True):
@@ -330,6 +332,10 @@ class DrillRow(StreamRow, frozen=True):
     """Whether the most recent drill passed. Null if not reported."""
     times: DrillTimes | None = None
     """The times of the running or most recent drill that a UI client started, from its injection on."""
+    choices: tuple[tuple[str, str], ...] | None = None
+    """The name and the description of each drill in ``offers``. Null if not reported."""
+    target: str | None = None
+    """The service that ``text`` announces as the drill's target, or empty. Null if not reported."""
 
 
 class DeployRow(StreamRow, frozen=True):
@@ -378,6 +384,14 @@ class DeployRow(StreamRow, frozen=True):
     """Whether the environment has drifted from what was deployed. Null if not checked or not reported."""
 
 
+class DropReason(StrEnum):
+    """Why a source's data was last dropped, if a notice or a hint depends on it."""
+
+    OTHER = ""
+    OVERLOAD = "overload"
+    UNKNOWN_SERVICE = "unknown-service"
+
+
 class SourceRow(StreamRow, frozen=True):
     """The status of one telemetry source."""
 
@@ -401,6 +415,8 @@ class SourceRow(StreamRow, frozen=True):
 
     Empty for any other check, and null if not reported.
     """
+    drop_reason: str | None = None
+    """``overload`` or ``unknown-service`` if ``why`` reports that, otherwise empty. Null if not reported."""
 
 
 class QuestionRow(StreamRow, frozen=True):
@@ -565,6 +581,8 @@ class GapRow(StreamRow, frozen=True):
     summary: str
     remedy: str
     """The setting or command that closes the gap."""
+    unchecked: str = ""
+    """For checks that cannot run, their name and the reason. ``summary`` adds a label to it."""
 
 
 class SiteRow(StreamRow, frozen=True):
@@ -609,6 +627,8 @@ class MapLine(msgspec.Struct, frozen=True):
     """``site``, ``service``, ``external`` or ``route``."""
     name: str
     detail: str
+    detail_without_node: str | None = None
+    """``detail`` for a service whose label already names its node. Null if not reported."""
 
     @property
     def depth(self) -> int:

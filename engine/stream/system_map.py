@@ -146,7 +146,7 @@ def site_note(state: ScreenState, site: SiteRow) -> str:
     """Return what needs attention about a site, or an empty string."""
     parts = (
         site_status(state, site).mute_label,
-        "" if site.health is Health.OK and ";" not in site.detail else site.detail,
+        "" if site.health is Health.OK else site.detail,
         f"{site.failed} of {site.requests} requests failed" if site.failed else "",
     )
     return "; ".join(filter(None, parts))

@@ -1,6 +1,7 @@
 """Finds out from the UI state whether the request counts have stopped being complete. No I/O."""
 
-from engine.stream.state import CHECK_SOURCE_PREFIX, ScreenState, SourceRow
+from engine.stream import legacy_rows
+from engine.stream.state import ScreenState, SourceRow
 
 
 def why_uncounted(state: ScreenState) -> str:
@@ -13,11 +14,4 @@ def why_uncounted(state: ScreenState) -> str:
 
 
 def _uncounted(source: SourceRow) -> tuple[str, ...]:
-    if source.uncounted is not None:
-        return source.uncounted
-    # Older engines and their stored states lack the column.
-    prefix = f"{CHECK_SOURCE_PREFIX}access log of "
-    if not source.name.startswith(prefix):
-        return ()
-    service = source.name.removeprefix(prefix).partition(" on ")[0]
-    return service, source.why.removeprefix("cannot run: ").partition(". ")[0]
+    return legacy_rows.uncounted(source) if source.uncounted is None else source.uncounted

@@ -85,6 +85,7 @@ def shown_change(entry: JudgedChange) -> ShownChange:
         undo_command=change.undo_command,
         reminder=change.reminder,
         diff=change.diff,
+        is_version_change=change.is_version_change,
     )
     if owner is None:
         return shown
@@ -173,6 +174,11 @@ def as_one_change(edit: Sequence[ShownChange]) -> ShownChange:
 
 def change_statement(change: ShownChange) -> str:
     """Return what changed without a full stop, such as ``shop: the image changed from 41 to 42``."""
+    return f"{change_subject(change)}: {change_clause(change)}"
+
+
+def change_clause(change: ShownChange) -> str:
+    """Return what changed, without the service and without a full stop."""
     text = change.summary.strip().removesuffix(".")
     if not text:
         text = f"{KIND_NAMES.get(change.kind, 'something')} changed"
@@ -180,7 +186,7 @@ def change_statement(change: ShownChange) -> str:
             text += f" ({change.old_version or '?'} → {change.new_version})"
     elif text.partition(" ")[0] in ("The", "A", "An"):  # Any other first word may be a name.
         text = text[0].lower() + text[1:]
-    return f"{change_subject(change)}: {text}"
+    return text
 
 
 def change_subject(change: ShownChange) -> str:
@@ -233,6 +239,12 @@ def manual_undo(change: ShownChange) -> str:
         f"revert {commit} in {owner.repository or 'its repository'}{path}, because "
         f"{describe_owner(owner)} would undo a change in the cluster{prepare}"
     )
+
+
+def manual_undo_ends_with_command(change: ShownChange) -> bool:
+    """Check whether ``manual_undo`` ends with a command, to which nothing may be appended."""
+    is_helm = change.owner is not None and change.owner.tool == HELM
+    return bool(change.undo_command) or (is_from_git(change) and not is_helm)
 
 
 def undo_advice(change: ShownChange) -> str:

@@ -27,6 +27,7 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
+from engine.core.legacy_text import hops_in
 from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.changes import UNHEALTHY_CHECK
 from engine.stream.findings import DEGRADED_CHECK, REPEATED_CRASH_CHECK, FindingObject, ShownFinding
@@ -142,15 +143,7 @@ def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> lis
     The walk's own verdict is omitted beside a confirmed cause.
     """
     chain = next((it.chain for it in findings if it.chain), ())
-    omitted = ["Cause" if is_confirmed else "Cause: unknown"]
-    if is_confirmed and not has_confirmed_cause(chain):
-        omitted.append("Next: ")
-    return [it for it in chain if not it.startswith(tuple(omitted))]
-
-
-def has_confirmed_cause(chain: Sequence[str]) -> bool:
-    """Check whether a walk that exists only as text ends in a confirmed cause."""
-    return any(it.startswith("Cause (confirmed)") for it in chain)
+    return hops_in(chain, is_confirmed=is_confirmed)
 
 
 def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:

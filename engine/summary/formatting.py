@@ -10,6 +10,7 @@ from engine.checks import wording
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.legacy_text import strip_baseline, strip_measurements
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.stream.incident_status import format_time_span as format_time_span
 from engine.summary.actions import actor_name
@@ -48,7 +49,6 @@ MAX_LAST_CHANGES, LATE_CHANGE_MS = 2, 15_000
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
 COMPARISON_LABEL = "Comparison"
-_PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
 _ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
@@ -188,7 +188,7 @@ def anomalies_of(summary: IncidentSummary) -> tuple[AnomalyTexts, ...]:
     """Return the anomalies of ``summary``. A summary in the form of an earlier release has only ``signs``."""
     return summary.anomalies or tuple(
         AnomalyTexts(
-            *(it, it.partition(" (usually ")[0], strip_measurements(it)),
+            *(it, strip_baseline(it), strip_measurements(it)),
             is_alert=it.startswith(UNNAMED_ALERT),
         )
         for it in summary.signs
@@ -289,14 +289,6 @@ def _is_share_of_all_sites(account: IncidentSummary) -> bool:
 def _has_recovered(account: IncidentSummary) -> bool:
     """Check whether user requests succeed again although the incident is still open."""
     return bool(account.felt.well_since_ms) and not account.is_over
-
-
-def strip_measurements(seen: str) -> str:
-    """Remove the percentages from the description of an anomaly that exists only as text.
-
-    The result reads like ``requests from customers to gateway fail``.
-    """
-    return _PERCENT_PREFIX.sub("", seen.partition(" (usually ")[0])
 
 
 def headline(account: IncidentSummary) -> str:

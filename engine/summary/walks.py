@@ -11,10 +11,11 @@ from msgspec.structs import replace
 from engine.checks.model import RequestWalk, WalkedCause
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
+from engine.core.legacy_text import has_confirmed_cause
 from engine.core.types import FaultKind
 from engine.diagnosis.hypotheses import WALKED_PERMILLE
 from engine.stream.findings import ShownFinding
-from engine.summary.findings import has_confirmed_cause, is_symptom, request_path
+from engine.summary.findings import is_symptom, request_path
 from engine.summary.model import IncidentSummary, SuspectedCause
 
 _VAGUE_KINDS = frozenset(

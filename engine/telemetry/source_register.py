@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import msgspec
 
 from engine.core.net.url_passwords import mask_url_passwords
+from engine.stream.state import DropReason
 from engine.telemetry.records import Batch
 from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
@@ -48,6 +49,8 @@ class SourceState(msgspec.Struct, frozen=True):
     """The setting that would parse those lines."""
     warns: bool = False
     """Whether ``why`` has a warning about records that were kept."""
+    drop_reason: DropReason = DropReason.OTHER
+    """The kind of drop that ``why`` reports."""
 
 
 UNKNOWN_SERVICE_MESSAGE = "is not a monitored service"
@@ -84,7 +87,7 @@ class SourceTracker:
         self._spoke_ms = 0
         self._lost_ms = 0
         self._fails = False
-        self._why = ""
+        self._why, self._drop_reason = "", DropReason.OTHER
         self._warning, self._warned_ms = "", 0
 
     def took(self, batch: Batch, now_ms: int, names: ServiceNames | None = None) -> None:
@@ -112,7 +115,7 @@ class SourceTracker:
         strangers = [name for name in claimed if names.match(name) is None]
         if len(strangers) == len(claimed):
             why = f"{min(claimed)!r} {UNKNOWN_SERVICE_MESSAGE}; the monitored services are {names}"
-            self.drop(now_ms, len(batch.records), why)
+            self.drop(now_ms, len(batch.records), why, DropReason.UNKNOWN_SERVICE)
         else:
             # A collector that forwards a whole cluster's telemetry is still healthy.
             self.left_out += sum(claimed[name] for name in strangers)
@@ -124,16 +127,18 @@ class SourceTracker:
         if self._fails:
             self._fails, self._why = False, ""
 
-    def drop(self, now_ms: int, count: int, why: str) -> None:
+    def drop(
+        self, now_ms: int, count: int, why: str, reason: DropReason = DropReason.OTHER
+    ) -> None:
         """Record that ``count`` items were dropped. This does not mark the source as failed."""
         self.left_out += count
         self._lost_ms = now_ms
         if not self._fails:
-            self._why = _short(why)
+            self._why, self._drop_reason = _short(why), reason
 
     def fail(self, why: str) -> None:
         """Mark the source as failed, with the reason, until it next delivers data."""
-        self._fails, self._why = True, _short(why)
+        self._fails, self._why, self._drop_reason = True, _short(why), DropReason.OTHER
 
     def answers(self) -> None:
         """Clear a failure because the source is reachable again, even if it had no data."""
@@ -162,7 +167,15 @@ class SourceTracker:
         warning = self._warning if now_ms - self._warned_ms < WARNING_MS else ""
         why = "; ".join(filter(None, (why, warning)))
         return SourceState(
-            self.name, speaks, loses, *counted, why, self.unread, self.setting, bool(warning)
+            self.name,
+            speaks,
+            loses,
+            *counted,
+            why,
+            self.unread,
+            self.setting,
+            bool(warning),
+            self._drop_reason,
         )
 
 

@@ -8,6 +8,7 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.core.limitation import Limitation
 from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, RouteKind
 
@@ -170,6 +171,8 @@ class Omission(MapPart, frozen=True):
     """A full sentence, with the remedy if there is one."""
     hides_sites: bool = False
     """Whether sites or their backends may therefore go unchecked."""
+    limitation: Limitation | None = None
+    """The parts of ``reason``, if it has a remedy."""
 
 
 class SystemMap(MapPart, frozen=True):

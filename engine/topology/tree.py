@@ -18,6 +18,8 @@ class TreeNode(NamedTuple):
     name: str
     detail: str = ""
     children: tuple["TreeNode", ...] = ()
+    detail_without_node: str | None = None
+    """``detail`` without the service's node. None if it names no such node."""
 
 
 def tree_of(system_map: SystemMap) -> list[TreeNode]:
@@ -77,9 +79,11 @@ class _Tree:
         calls = (
             self.callee(it.callee, ", ".join(it.known_by), depth + 1) for it in self._calls[name]
         )
-        return TreeNode(
-            "service", name, "; ".join(filter(None, (reason, *self._facts(name)))), tuple(calls)
-        )
+        detail = "; ".join(filter(None, (reason, *self._facts(name))))
+        if (service := self._services.get(name)) is None or not service.node:
+            return TreeNode("service", name, detail, tuple(calls))
+        with_node = "; ".join(filter(None, (detail, f"on node {service.node}")))
+        return TreeNode("service", name, with_node, tuple(calls), detail)
 
     def _facts(self, name: str) -> Iterator[str]:
         if (service := self._services.get(name)) is None:
@@ -100,7 +104,6 @@ class _Tree:
         yield "job" if service.is_job else ""
         yield _instances_text(service.instances)
         yield "monitored only" if service.is_monitored_only else ""
-        yield f"on node {service.node}" if service.node else ""
 
 
 def _instances_text(instances: Sequence[Instance]) -> str:

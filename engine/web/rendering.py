@@ -95,7 +95,7 @@ def notification_page(
         + _timed_list("Paging", ((it.at_ms, describe_page(it)) for it in sheet.called), zone),
     )
     if live is None:
-        advice = message.status.removeprefix(message.state).lstrip(". ")
+        advice = message.advice.rstrip(".")
         brief = IncidentBrief(message.title, message.state, message.severity, next_step=advice)
         view = IncidentView(message.reference, brief, message.since_ms, message.ended_ms)
     else:

@@ -18,6 +18,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared import command_rules
 from controlroom.shared.incidents import DisplayedIncident, incident_name
+from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.incident_status import duration_label, incident_trend
 from engine.stream.state import NO_DATA, Health, IncidentRow, ScreenState, TrendRow
@@ -161,8 +162,7 @@ def _chart_lines(
 
 def _headline(brief: IncidentBrief, width: int, *, is_short: bool) -> list[str]:
     """Wrap the headline. If ``is_short`` and the cause below repeats it, cut it to one line."""
-    # Older engines lack the field, but the text follows the status and a colon.
-    cause = (brief.problem or brief.cause.partition(": ")[2]).casefold()
+    cause = (brief.problem or legacy_rows.problem(brief.cause)).casefold()
     if is_short and cause and cause in brief.headline.casefold():
         return [fit_to_width(clean(brief.headline), width).rstrip()]
     return wrap_exact(brief.headline, width)

@@ -5,6 +5,7 @@ import numpy as np
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.palette import WARN
+from engine.stream import legacy_rows
 from engine.stream.state import ScreenState
 
 __all__ = ["drill"]
@@ -13,12 +14,13 @@ __all__ = ["drill"]
 def drill(plan: FleetLayout, state: ScreenState, bands: Bands) -> str:
     """Draw a dashed hazard ring around a running drill's target service, and return its name.
 
-    The name is taken from the drill's text, and is empty if the text names no service.
+    The name is empty if the drill has not announced its target.
     """
     row = state.drill
     if row is None or not row.running:
         return ""
-    name = next((it for it in plan.names if it in row.text.replace("-", " ").split()), "")
+    target = legacy_rows.drill_target(row, plan.names) if row.target is None else row.target
+    name = target if target in plan.names else ""
     if name:
         radius = plan.size * 1.55
         foot = plan.places[plan.row_of[name]] + np.array((0.0, 0.0, 0.02), np.float32)

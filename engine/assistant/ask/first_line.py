@@ -49,8 +49,18 @@ EXACT_MS = 120_000
 
 def format_at_time(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
     """Format a time as ``at 14:29``, or as ``on 2026-03-09 at 14:29`` if it is not today."""
-    at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
-    return f"at {at:%H:%M}" if at.date() == now.date() else f"on {at:%Y-%m-%d at %H:%M}"
+    day = _other_day(at_ms, zone, now_ms)
+    return f"{day and f'on {day} '}at {_minute(at_ms, zone)}"
+
+
+def _minute(at_ms: int, zone: tzinfo | None) -> str:
+    return f"{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M}"
+
+
+def _other_day(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
+    """Return the date of ``at_ms``, or an empty string if that is today."""
+    at, now = (datetime.fromtimestamp(it / 1_000, zone).date() for it in (at_ms, now_ms))
+    return "" if at == now else at.isoformat()
 
 
 def _subject_qualifier(subject: str, *, is_now: bool = False) -> str:
@@ -96,7 +106,7 @@ def disambiguation_prefix(
         return ""
     at = format_at_time(row.opened_ms, zone, now_ms)
     ago_ms = now_ms - row.opened_ms
-    if at.startswith("at ") and ago_ms >= MINUTE_MS:
+    if not _other_day(row.opened_ms, zone, now_ms) and ago_ms >= MINUTE_MS:
         at += f" ({format_time_span(ago_ms // MINUTE_MS * MINUTE_MS)} ago)"
     if aim in (QuestionIntent.LASTED, QuestionIntent.TIMES):
         at = ""  # The answer already includes the time.
@@ -120,10 +130,10 @@ def answer_downtime(
 
     def told(bad: FailurePeriod) -> str:
         row = incident_behind_outage(bad, rows, now_ms)
-        day, _, _ = format_at_time(bad[0], zone, now_ms).rpartition("at ")
-        times = f"since {day.removeprefix('on ')}{_clock(bad[0], zone)}"
+        day = _other_day(bad[0], zone, now_ms)
+        times = f"since {day and f'{day} '}{_clock(bad[0], zone)}"
         if bad[1]:
-            times = f"{day}from {_clock(bad[0], zone)} to {_clock(bad[1], zone)}"
+            times = f"{day and f'on {day} '}from {_clock(bad[0], zone)} to {_clock(bad[1], zone)}"
         why = f": {row.title}" if row is not None else ""
         return f"{format_time_span(lasted_ms(bad))}, {times}{why}"
 
@@ -162,11 +172,12 @@ def answer_downtime(
             f"User requests failed {len(served.bad)} times{when}, {in_all} in total; the "
             f"longest: {told(longest)}{others}."
         )
-    began = format_at_time(served.bad[0][0], zone, now_ms)
+    first_day = _other_day(served.bad[0][0], zone, now_ms)
+    began = f"{first_day and f'{first_day} at '}{_minute(served.bad[0][0], zone)}"
     return (
         f"{calm}User requests {have} for {told(last)}. That {'was' if last[1] else 'is'} "
         f"the latest of {len(served.bad)} outages since "
-        f"{began.removeprefix('at ').removeprefix('on ')}, {in_all} in total."
+        f"{began}, {in_all} in total."
     )
 
 

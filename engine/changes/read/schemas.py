@@ -37,6 +37,8 @@ class _Server(Schemas):
     pids: object = None
     """The processes of all services at the last reading."""
     denied_logins: object = None
+    remedy: str = ""
+    """What the user can do about ``problem``."""
 
 
 class SchemaObserver(Observer):
@@ -60,7 +62,7 @@ class SchemaObserver(Observer):
             self._types = store_types(context.services, self._settings, self._credentials_dir)
             self._typed = (pids, context.now_ms)
         parts: list[Part] = []
-        problems: list[str] = []
+        problems: dict[str, str] = {}
         for name, kind in self._types.items():
             if kind and driver_of(kind).is_sql:
                 server = self._servers.setdefault(name, _Server())
@@ -77,8 +79,9 @@ class SchemaObserver(Observer):
                     for db, it in server.listings.items()
                 )
                 parts += _altered_settings(context, name, server)
-                problems += filter(None, [server.problem])
-        return PartsReading(parts=tuple(parts), unreadable=tuple(problems))
+                if server.problem:
+                    problems[server.problem] = server.remedy
+        return PartsReading(parts=tuple(parts), unreadable=tuple(problems), remedies=problems)
 
     def _refresh(self, name: str, kind: StoreType, server: _Server, context: CheckContext) -> None:
         config = self._settings.get(name, DatastoreConfig())
@@ -96,14 +99,14 @@ class SchemaObserver(Observer):
         ):
             return
         server.read_ms, server.denied_logins, server.problem = context.now_ms, None, ""
+        server.remedy = ""
         started, earlier = clock.monotonic_s(), dict(server.fingerprints)
         try:
             driver_of(kind).read_schemas(access, server)
         except AccessDeniedError as error:
             server.denied_logins = access.account_logins() + access.administrator_logins()
-            server.problem = (
-                f"The schema of {name} cannot be read: {error}. {access.how_to_grant()}"
-            )
+            server.problem = f"The schema of {name} cannot be read: {error}."
+            server.remedy = access.how_to_grant()
         except StoreError as error:
             server.problem = f"The schema of {name} cannot be read at the moment: {error}."
         elapsed_ms = int((clock.monotonic_s() - started) * 1000)

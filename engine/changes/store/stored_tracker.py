@@ -1,5 +1,6 @@
 """A change tracker whose histories survive a restart, and that keeps working on a full disk."""
 
+import errno
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +19,7 @@ from engine.changes.store.private_store import FILE_NAME, STORE_ERRORS, PrivateS
 from engine.changes.tracker import ChangeTracker
 from engine.changes.undo_risks import merged_risks, undo_risks
 from engine.checks.collector import ServiceTarget
+from engine.core.limitation import Limitation
 from engine.core.types import Digest
 
 MAX_UNSAVED_CHANGES = 512
@@ -37,7 +39,8 @@ class StoredTracker:
     ) -> None:
         """Load the stored histories. A damaged store is replaced, and an unusable one is kept in memory."""
         self._config, self._directory = config, directory
-        self._open_error = self._save_error = ""
+        self._open_error: Exception | None = None
+        self._save_error: Exception | None = None
         self._is_full = False
         self._redact = redact
         self._compared: dict[tuple[Digest | None, Digest], list[str]] = {}
@@ -67,7 +70,7 @@ class StoredTracker:
                 (directory / FILE_NAME).unlink()
                 self._store, self.tracker = load(directory)
         except STORE_ERRORS as error:
-            self._open_error = str(error)
+            self._open_error = error.with_traceback(None)
             self._store, self.tracker = load(None)
 
     def keep_only(self, services: Collection[str]) -> None:
@@ -90,9 +93,9 @@ class StoredTracker:
             while self._store.size > self._config.max_bytes and tracker.forget_oldest_state():
                 self._is_full = True
                 self._write()
-            self._save_error = ""
+            self._save_error = None
         except STORE_ERRORS as error:
-            self._save_error = str(error)
+            self._save_error = error.with_traceback(None)
             kept = {it for history in tracker.histories.values() for it in history.versions()}
             output = tracker.output
             output.versions = {key: it for key, it in output.versions.items() if key in kept}
@@ -166,7 +169,7 @@ class StoredTracker:
         try:
             return self._store.undelivered(max_bytes)
         except STORE_ERRORS as error:
-            self._save_error = str(error)
+            self._save_error = error.with_traceback(None)
             return 0, []
 
     def confirm(self, serial: int) -> bool:
@@ -179,19 +182,28 @@ class StoredTracker:
 
     def gaps(self) -> list[str]:
         """Return one sentence for each limit or error that keeps changes from being recorded or undone."""
-        found = self.tracker.gaps()
+        return [it.text for it in self.limitations()]
+
+    def limitations(self) -> list[Limitation]:
+        """Return each limit or error that keeps changes from being recorded or undone."""
+        found = self.tracker.limitations()
         if error := self._open_error or self._save_error:
-            fix = "Free space on that disk" if "full" in error else "Check that disk"
-            if self._open_error or "full" not in error:
+            fix = "Free space on that disk" if _is_disk_full(error) else "Check that disk"
+            if self._open_error or not _is_disk_full(error):
                 fix += ", and then restart Incident Commander"
             found.append(
-                f"Saved states cannot be written to {self._directory}: {error}. "
-                f"They are lost at the next restart. {fix}."
+                Limitation(
+                    f"Saved states cannot be written to {self._directory}: {error}.",
+                    f"They are lost at the next restart. {fix}.",
+                )
             )
         if self._is_full:
             found.append(
-                "Older changes can no longer be undone, because the saved states reached "
-                f"{self._config.max_size_mb} MiB. Raise [changes] max_size_mb."
+                Limitation(
+                    "Older changes can no longer be undone, because the saved states reached "
+                    f"{self._config.max_size_mb} MiB.",
+                    "Raise [changes] max_size_mb.",
+                )
             )
         return found
 
@@ -203,6 +215,12 @@ class StoredTracker:
     def _write(self) -> None:
         self._store.save(self.tracker.output, self.tracker.histories, self.tracker.read_ms)
         self.tracker.output = TrackerOutput()
+
+
+def _is_disk_full(error: Exception) -> bool:
+    if isinstance(error, OSError):
+        return error.errno == errno.ENOSPC
+    return getattr(error, "sqlite_errorname", "") == "SQLITE_FULL"
 
 
 def _is_damage(error: Exception) -> bool:

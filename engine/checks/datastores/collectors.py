@@ -86,6 +86,7 @@ class _UnknownStore(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         raise CheckUnavailableError(
-            f"The type of {self.service} is unknown. Set type in [checks.datastore.{self.service}] "
-            f"to one of {', '.join(StoreType)}."
+            f"The type of {self.service} is unknown",
+            remedy=f"Set type in [checks.datastore.{self.service}] "
+            f"to one of {', '.join(StoreType)}.",
         )

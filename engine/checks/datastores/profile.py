@@ -59,6 +59,8 @@ class StoreProfile:
     """The database whose connections it pools."""
     api_hint: ClassVar[str] = ""
     """If the checks read a separate API, the text that follows the service's name when that is off."""
+    api_remedy: ClassVar[str] = ""
+    """How to turn on that API, followed by the condition under which to set its address instead."""
     access_hint: ClassVar[str] = ""
     """If ``connect`` cannot create an account, the accounts that the user may configure."""
     is_open_by_default: ClassVar[bool] = False

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from engine.checks.model import CollectorStatus
+from engine.core.limitation import Limitation
 from engine.topology.model import Omission, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.readings import Network, ServiceReading
@@ -39,11 +40,8 @@ def unmapped_servers(
             )
         elif is_public or it.proxy.unsupported_program:
             what = it.proxy.unsupported_program or "this web server"
-            yield Omission(
-                it.name,
-                f"The configuration of {what} is not supported. {_REMEDY}",
-                hides_sites=True,
-            )
+            why = Limitation(f"The configuration of {what} is not supported.", _REMEDY)
+            yield Omission(it.name, why.text, hides_sites=True, limitation=why)
     if not any(it.error for it in readings):
         for port in sorted({it.port for it in machine.listening if _is_public(it)} - owned):
             yield Omission(
@@ -57,9 +55,11 @@ def _is_public(address: Address) -> bool:
 
 def site_gaps(omissions: Sequence[Omission]) -> Iterator[CollectorStatus]:
     """Yield one status for each subject or reason by which sites are missing."""
-    subjects: dict[str, list[str]] = {}
+    subjects: dict[Limitation, list[str]] = {}
     for subject, reason in {
-        it.subject: it.reason for it in reversed(omissions) if it.hides_sites
+        it.subject: it.limitation or Limitation(it.reason)
+        for it in reversed(omissions)
+        if it.hides_sites
     }.items():
         subjects.setdefault(reason, []).append(subject)
     for reason, names in list(subjects.items())[:MAX_GAPS]:
@@ -67,6 +67,5 @@ def site_gaps(omissions: Sequence[Omission]) -> Iterator[CollectorStatus]:
         yield CollectorStatus(
             name=f"sites ({min(names)}{others})",
             checks=(_SITE_CHECK,),
-            error=reason,
             is_omission=True,
-        )
+        ).because(reason)

@@ -54,6 +54,7 @@ from engine.checks.sites.visitors import (
     weighed,
 )
 from engine.checks.traffic.visited_pages import VisitedPage
+from engine.core.limitation import Limitation
 from engine.host import clock
 from engine.host.processes import network_of
 from engine.host.readings import as_strand, is_real
@@ -514,15 +515,17 @@ class SiteCollector(Collector):
         # These name no check, because the findings about all other sites can still clear.
         for name, (_, result, *_) in self.probed.items():
             if result is not None and result.why_unchecked:
-                error = (
-                    f"{result.why_unchecked}. Only connections to its proxy and backends are tested"
+                why = Limitation(
+                    result.why_unchecked, "Only connections to its proxy and backends are tested"
                 )
-                yield CollectorStatus(name=f"site {name}", checks=(), error=error)
+                yield CollectorStatus(name=f"site {name}", checks=()).because(why)
         # The settings may be for a site on another node.
         for it in () if context.peers.hosts or self._map.is_partial else self._settings:
             if it.name != "*" and not any(map(it.names, self._pages)):
-                error = f'no site is named "{it.name}". Use a name that `status` or `connect` shows'
-                yield CollectorStatus(name=f"[[checks.site]] {it.host}", checks=(), error=error)
+                why = Limitation(
+                    f'no site is named "{it.name}"', "Use a name that `status` or `connect` shows"
+                )
+                yield CollectorStatus(name=f"[[checks.site]] {it.host}", checks=()).because(why)
         for name in sorted(self._denied):
             error = "its network namespace cannot be entered"
             yield CollectorStatus(

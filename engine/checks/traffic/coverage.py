@@ -3,28 +3,30 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from engine.checks.model import CollectorStatus
+from engine.core.limitation import Limitation
 from engine.topology.model import Site
 
 _UNKNOWN = (
-    "its latest lines have no known format. Log the client, the time, the request and the status."
+    "its latest lines have no known format",
+    "Log the client, the time, the request and the status.",
 )
-_SKIPPED = "there are too many logs. Let several sites share one log that has the host name."
+_SKIPPED = ("there are too many logs", "Let several sites share one log that has the host name.")
 
 
 def unread_logs(
     service: str, unknown: Collection[str], skipped: Collection[str], checks: tuple[str, ...]
 ) -> Iterator[CollectorStatus]:
     """Yield a status for the logs with an ``unknown`` format, and one for those beyond the limit."""
-    for paths, reason in ((unknown, _UNKNOWN), (skipped, _SKIPPED)):
+    for paths, (reason, remedy) in ((unknown, _UNKNOWN), (skipped, _SKIPPED)):
         if paths:
             others = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+            problem = f"The requests to {service} in {min(paths)}{others} are not counted, because {reason}"
             yield CollectorStatus(
                 name=f"access log {min(paths)}",
                 checks=checks,
                 service=service,
                 is_omission=True,
-                error=f"The requests to {service} in {min(paths)}{others} are not counted, because {reason}",
-            )
+            ).because(Limitation(problem, remedy))
 
 
 def unlogged_sites(
@@ -40,10 +42,10 @@ def unlogged_sites(
     names = [site.name for site in silent if any(it.upstreams for it in site.routes)]
     if names and len(silent) < len(own):
         others = f" and {len(names) - 1} more" if names[1:] else ""
+        remedy = "Log them, or name the file in [[checks.traffic.access_log]]."
         yield CollectorStatus(
             name=f"access log of {names[0]}{others}",
             checks=checks,
             service=service,
             is_omission=True,
-            error=f"{service} logs these requests to no fixed file. Log them, or name the file in [[checks.traffic.access_log]].",
-        )
+        ).because(Limitation(f"{service} logs these requests to no fixed file", remedy))

@@ -125,7 +125,11 @@ def escalation_alarms(
             alarms.append(msgspec.structs.replace(alarm, why=reason))
             continue
         if (advice := manual_advice(incident, council)) is not None:
-            alarms.append(msgspec.structs.replace(alarm, why=advice[0], remedy=advice[1]))
+            alarms.append(
+                msgspec.structs.replace(
+                    alarm, why=advice[0], remedy=advice[1], ends_with_command=True
+                )
+            )
             continue
         confirmed = confirmed_cause(incident, council)
         if confirmed is not None and confirmed.finding is not None:
@@ -140,7 +144,9 @@ def escalation_alarms(
             if window is not None and not alarm.line:
                 vain = failed_restart_advice(suspected.service, window, council.lives, now_ms)
                 if vain is not None:
-                    alarm = msgspec.structs.replace(alarm, why=vain[0], remedy=vain[1])
+                    alarm = msgspec.structs.replace(
+                        alarm, why=vain[0], remedy=vain[1], ends_with_command=False
+                    )
         alarms.append(with_first_step(alarm, incident, council, window, now_ms, resources))
     return alarms
 

@@ -20,6 +20,7 @@ from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
+from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
@@ -340,6 +341,5 @@ def _notes(timeline: Sequence[TimelineEntry]) -> Iterator[IncidentNote]:
     for it in timeline:
         if it.kind == "noted":
             yield IncidentNote(it.at_ms, it.who, it.text)
-        elif it.kind == "remarked":  # The notifier relays it, and the text begins with the author.
-            author, has_author, text = it.text.partition(": ")
-            yield IncidentNote(it.at_ms, *((author, text) if has_author else (it.who, it.text)))
+        elif it.kind == "remarked":
+            yield IncidentNote(it.at_ms, *(it.note or legacy_rows.author_and_note(it)))

@@ -28,6 +28,7 @@ from engine.summary.actions import refused_undos
 from engine.summary.change_text import (
     change_statement,
     manual_undo,
+    manual_undo_ends_with_command,
 )
 from engine.summary.formatting import (
     describe_change,
@@ -78,6 +79,14 @@ def undo_step(account: IncidentSummary) -> str:
     return to_plain_line(manual_undo(change)) or _undo_by_id(change.short_id, change.label)
 
 
+def undo_step_ends_with_command(account: IncidentSummary) -> bool:
+    """Check whether ``undo_step`` ends with a command."""
+    change = change_to_undo(account)
+    if change is None or len(change.undo_command) > MAX_HEADLINE_COMMAND:
+        return False
+    return manual_undo_ends_with_command(change)
+
+
 def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> EscalationAlarm:
     """Return an escalation's ``alarm`` with the undo of the blamed change as its manual fix.
 
@@ -91,7 +100,8 @@ def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> E
         agreed = find_change(machine, Digest(bytes.fromhex(cited)))
         if agreed is not None and not (agreed.reverted_by or agreed.record.service in refused):
             service = label_of(machine.manifest, agreed.record.service)
-            return replace(alarm, remedy=_undo_by_id(cited[:SHORT_ID_CHARS], service))
+            remedy = _undo_by_id(cited[:SHORT_ID_CHARS], service)
+            return replace(alarm, remedy=remedy, ends_with_command=False)
     return alarm
 
 

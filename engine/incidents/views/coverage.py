@@ -12,10 +12,12 @@ from engine.changes.model import ChangeReport
 from engine.checks.model import CheckReport
 from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
+from engine.core.legacy_text import limitation_in
+from engine.core.limitation import Limitation
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, describe_action
 from engine.stream.labels import source_label
-from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ServiceRow, SourceRow
+from engine.stream.state import CHECK_SOURCE_PREFIX, DropReason, Health, ServiceRow, SourceRow
 from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister, SourceState
@@ -131,6 +133,7 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
             it.why,
             it.unread,
             it.setting,
+            drop_reason=it.drop_reason,
         )
         for it in register.states(now_ms)
     }
@@ -154,19 +157,30 @@ def unavailable_check_rows(reports: Iterable[CheckReport]) -> dict[str, SourceRo
 
 def unseen_change_rows(reports: Iterable[ChangeReport]) -> dict[str, SourceRow]:
     """Return a UI row for each thing whose changes a machine cannot see."""
+    return {
+        name: SourceRow(name, Health.WARN, 0, 0, 0, f"limited: {it.text.rstrip('.')}")
+        for name, it in unseen_changes(reports).items()
+    }
+
+
+def unseen_changes(reports: Iterable[ChangeReport]) -> dict[str, Limitation]:
+    """Return why a machine cannot see some changes, by the name of the UI row."""
     rows = {}
     for report in reports:
-        for number, sentence in enumerate(report.unreadable, 1):
+        limitations = report.limitations or tuple(map(limitation_in, report.unreadable))
+        for number, limitation in enumerate(limitations, 1):
             name = f"{CHECK_SOURCE_PREFIX}changes" + (f" on {report.node}" if report.node else "")
-            name += f" ({number})" if len(report.unreadable) > 1 else ""
-            why = f"limited: {sentence.rstrip('.')}"
-            rows[name] = SourceRow(name, Health.WARN, 0, 0, 0, why)
+            name += f" ({number})" if len(limitations) > 1 else ""
+            rows[name] = limitation
     return dict(list(rows.items())[:MAX_UNAVAILABLE_CHECKS])
 
 
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
     """Return UI notices about telemetry sources that have gone silent or drop data due to overload."""
-    if any(row.health is Health.WARN and OVERLOAD_MESSAGE in row.why for row in rows.values()):
+    if any(
+        row.health is Health.WARN and row.drop_reason == DropReason.OVERLOAD
+        for row in rows.values()
+    ):
         return [
             f"telemetry is being dropped: {OVERLOAD_MESSAGE}; no alerts are dropped",
             *_silent(rows),

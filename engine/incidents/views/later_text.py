@@ -351,8 +351,13 @@ def _edits_in_words(edited: FleetEdited) -> str:
 
 
 def _person_prefix(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
+    return f"{external_author(operation)}: " if operation.person else ""
+
+
+def external_author(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
+    """Return the person who acted through a notification channel, with that channel, or ""."""
     way = f" ({operation.way})" if operation.way else ""
-    return f"{operation.person}{way}: " if operation.person else ""
+    return f"{operation.person}{way}" if operation.person else ""
 
 
 def _fleet_in_words(arranged: FleetReplaced) -> str:

@@ -39,6 +39,8 @@ class NextStep(NamedTuple):
     """How to remove the cause, if ``text`` is a command that only shows it."""
     needs_command: bool = False
     """Whether ``text`` lacks the next command, and that helps to carry it out."""
+    ends_with_command: bool = False
+    """Whether ``text`` ends with a command, to which nothing may be appended."""
 
 
 def next_command(summary: IncidentSummary) -> str:
@@ -51,10 +53,15 @@ def next_command(summary: IncidentSummary) -> str:
     return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} incident show {number}"
 
 
-def manual_step(summary: IncidentSummary, remedy: str, *, is_frozen: bool) -> NextStep:
-    """Return the next step of an incident without a plan. ``remedy`` is the advice of its alarm."""
+def manual_step(
+    summary: IncidentSummary, remedy: str, *, is_frozen: bool, ends_with_command: bool = False
+) -> NextStep:
+    """Return the next step of an incident without a plan.
+
+    ``remedy`` and ``ends_with_command`` are those of its alarm.
+    """
     general = f"Check {summary.suspects[0].name} first" if summary.suspects else ""
-    fallback = NextStep(capitalize_first(remedy) or general)
+    fallback = NextStep(capitalize_first(remedy) or general, ends_with_command=ends_with_command)
     if is_frozen or undo_step(summary):
         return fallback
     command, walked = next_command(summary), stated_walk_cause(summary)
@@ -62,17 +69,18 @@ def manual_step(summary: IncidentSummary, remedy: str, *, is_frozen: bool) -> Ne
     advice = walk_advice(summary) or (remedy if finding is not None else "")
     fits = len(command) <= MAX_HEADLINE_COMMAND
     if walked is not None and walked.is_repair and command and fits:
-        return NextStep(f"{RUN_PREFIX}{command}")
+        return NextStep(f"{RUN_PREFIX}{command}", ends_with_command=True)
     # A walk's other commands and ``inspect`` only show again what the page states.
     is_repeat = command == INSPECT_COMMAND or (finding is not None and finding.check in WALK_CAUSES)
     if advice and (walk_advice(summary) or is_repeat or not fits):
         is_needed = walked.is_repair if walked is not None else not is_repeat
-        return NextStep(capitalize_first(advice), needs_command=is_needed)
+        is_last = ends_with_command and not walk_advice(summary)
+        return NextStep(capitalize_first(advice), "", is_needed, ends_with_command=is_last)
     if not command or (summary.suspects and finding is None and not walk_command(summary)):
         return fallback
     if not fits:
         return NextStep(f"Run the command under “{FieldLabel.NEXT_COMMAND}”", needs_command=True)
-    return NextStep(f"{RUN_PREFIX}{command}", advice)
+    return NextStep(f"{RUN_PREFIX}{command}", advice, ends_with_command=True)
 
 
 def page_outline(

@@ -32,7 +32,7 @@ from engine.incidents.views.alarms import (
     freeze_alarms,
 )
 from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
-from engine.incidents.views.change_facts import change_facts, undo_step
+from engine.incidents.views.change_facts import change_facts, undo_step, undo_step_ends_with_command
 from engine.incidents.views.check_facts import failed_checks
 from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
 from engine.incidents.views.current_failures import current_failures, current_symptoms
@@ -56,7 +56,7 @@ from engine.notify.engine_status import (
     OpenProblem,
     StatedCause,
 )
-from engine.notify.message import RUN_PREFIX, uncut_command
+from engine.notify.message import uncut_command
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.summary.builder import notes_in
@@ -212,8 +212,9 @@ def _with_notes(problem: OpenProblem, timelines: IncidentTimelines | None) -> Op
 def _with_undo_step(alarm: EscalationAlarm, account: IncidentSummary | None) -> EscalationAlarm:
     """Return ``alarm`` with the undo of the blamed change as its manual fix, if there is one."""
     is_escalated = alarm.kind == "handed-over" and alarm.why != FROZEN
-    step = undo_step(account) if account is not None and is_escalated else ""
-    return replace(alarm, remedy=step) if step else alarm
+    if account is None or not is_escalated or not (step := undo_step(account)):
+        return alarm
+    return replace(alarm, remedy=step, ends_with_command=undo_step_ends_with_command(account))
 
 
 def _with_finding(alarm: EscalationAlarm, account: IncidentSummary | None) -> EscalationAlarm:
@@ -246,9 +247,11 @@ def _build_failure(
     if is_revised and stage is NotificationStage.MENDING and incident.status not in _PLAN_CHOSEN:
         stage = NotificationStage.PEOPLE  # A plan that fails the vote must not page a second time.
     step = _first_step(incident, stage, alarm, council, account, undone)
-    remedy = alarm.remedy if alarm is not None else ""
-    if not (council.frozen or undo_step(account)):
-        remedy = walk_advice(account) or remedy
+    remedy = (
+        NextStep(alarm.remedy, ends_with_command=alarm.ends_with_command) if alarm else NextStep()
+    )
+    if not (council.frozen or undo_step(account)) and walk_advice(account):
+        remedy = NextStep(walk_advice(account))
     actions = _suggested_actions(
         incident, stage, remedy, council, resources, window, now_ms, undone
     )
@@ -257,7 +260,7 @@ def _build_failure(
         stage = NotificationStage.PEOPLE if stage is NotificationStage.MENDING else stage
     if (advice := manual_advice(incident, council)) is not None:
         activity = f"is waiting for an operator: {advice[0]}"
-        step = NextStep(capitalize_first(advice[1]))
+        step = NextStep(capitalize_first(advice[1]), ends_with_command=True)
     has_returned = bool(relapsed_incidents(council, incident))
     # Drills inject the same fault into the demo shop again and again.
     if has_returned and not (window is not None and window.is_rehearsal):
@@ -308,6 +311,7 @@ def _build_failure(
         acknowledged=person,
         is_planned=council.worked_on(incident) is not None,
         do=step.text,
+        ends_with_command=step.ends_with_command,
         fault=_fault_key(account),
         acknowledged_until_ms=until_ms,
         well_since_ms=account.felt.well_since_ms,
@@ -573,13 +577,18 @@ def _first_step(
             if stage is NotificationStage.ASKS
             else capitalize_first(plan)
         )
-    return manual_step(account, alarm.remedy if alarm else "", is_frozen=bool(council.frozen))
+    return manual_step(
+        account,
+        alarm.remedy if alarm else "",
+        is_frozen=bool(council.frozen),
+        ends_with_command=alarm is not None and alarm.ends_with_command,
+    )
 
 
 def _suggested_actions(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
-    remedy: str,
+    remedy: NextStep,
     council: IncidentStateMachine,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None,
@@ -601,12 +610,14 @@ def _suggested_actions(
             again = f"To be asked for approval next time, run {COMMAND} policy trust {service} ask"
             yield NotificationField(FieldLabel.NEXT_STEP, f"apply the plan manually. {again}")
         return
-    if RUN_PREFIX.lower() in remedy.lower():  # Further words would become part of the command.
-        yield NotificationField(FieldLabel.NEXT_STEP, remedy)
+    if remedy.ends_with_command:
+        yield NotificationField(FieldLabel.NEXT_STEP, remedy.text)
         return
     yield NotificationField(
         FieldLabel.NEXT_STEP,
-        f"{remedy}. For details, run {CONSOLE}" if remedy else f"run {CONSOLE} for details",
+        f"{remedy.text}. For details, run {CONSOLE}"
+        if remedy.text
+        else f"run {CONSOLE} for details",
     )
 
 

@@ -142,7 +142,14 @@ def _declared_map(manifest: Manifest) -> SystemMap:
 
 def _map_row(system_map: SystemMap) -> MapRow:
     lines = [
-        MapLine(branch, it.kind, it.name, it.detail) for branch, it in branches(tree_of(system_map))
+        MapLine(
+            branch,
+            it.kind,
+            it.name,
+            it.detail,
+            it.detail if it.detail_without_node is None else it.detail_without_node,
+        )
+        for branch, it in branches(tree_of(system_map))
     ]
     omissions = list(omission_lines(system_map.omissions))
     limits = (

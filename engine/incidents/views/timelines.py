@@ -1,7 +1,7 @@
 """Keeps the timelines of the most recent incidents, and the tail of the ledger. No I/O."""
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, cast
 
 import msgspec
@@ -32,6 +32,7 @@ from engine.core.types import (
     AttributeReported,
     Digest,
     EntryTimes,
+    ExternalNoteAdded,
     FactsRecorded,
     IncidentKey,
     IncidentRecovered,
@@ -47,9 +48,11 @@ from engine.core.types import (
 from engine.diagnosis.records import RECORD_KINDS
 from engine.incidents.views.blockers import approval_reason
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
+from engine.incidents.views.later_text import external_author
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
 from engine.remediation.resources.bindings import Binding
+from engine.stream.extension_columns import base_column_names
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
@@ -92,6 +95,13 @@ _GLOBAL_EVENT_KINDS = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
     | {"muted", "unmuted"}
 )
+
+
+def _with_added_columns(fields: Iterable[str]) -> tuple[str, ...]:
+    """Return the current fields of a stored type. An older ``TimelineEntry`` gets defaults for the new ones."""
+    stored, current = tuple(fields), TimelineEntry.__struct_fields__
+    is_entry = len(stored) >= len(base_column_names(TimelineEntry))
+    return current if is_entry and stored == current[: len(stored)] else stored
 
 
 class IncidentTimelines:
@@ -278,7 +288,8 @@ class IncidentTimelines:
         """
         try:
             names, kinds, packed = msgspec.msgpack.decode(state)
-            head, epochs, *parts = cast("list[Any]", make_unpacker(dict(kinds))(packed))
+            unpack = make_unpacker({name: _with_added_columns(it) for name, it in kinds})
+            head, epochs, *parts = cast("list[Any]", unpack(packed))
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None
         # Snapshots of format 3 lack the agents' times.
@@ -310,8 +321,12 @@ class IncidentTimelines:
         kind, who, text = said
         outcome, concerned = self._meaning(happening, key)
         title = title_of(happening.operation, self._council)
+        note = None
+        if isinstance(happening.operation, ExternalNoteAdded):
+            written = (external_author(happening.operation) or who, happening.operation.text)
+            note = (who, text) if happening.kind == "ignored" else written
         row = TimelineEntry(
-            at_ms, happening.sequence_number, kind, who, text, outcome, concerned, title
+            at_ms, happening.sequence_number, kind, who, text, outcome, concerned, title, note
         )
         everywhere = key is None and happening.kind in _GLOBAL_EVENT_KINDS
         for timeline in self._where(key, everywhere=everywhere):

@@ -5,10 +5,11 @@ from collections.abc import Iterable
 from engine.changes.machine.subjects import HOST
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
+from engine.core.legacy_text import is_version_summary
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
 from engine.stream.changes import ShownChange
-from engine.summary.change_text import change_statement, shared_edits
+from engine.summary.change_text import change_clause, shared_edits
 from engine.summary.names import with_node
 from engine.summary.phrases import join_with_and
 
@@ -50,8 +51,9 @@ def _undo_phrase(change: ShownChange) -> str:
     )
     if change.service == HOST:
         return f"restore the owner and mode of {name} (from {new} to {old})"
-    # A summary that goes on after the versions is about more than this one part.
-    if old and new and change.summary.removesuffix(".").endswith(f" to {change.new_version}"):
+    is_version_change = change.is_version_change
+    if is_version_change is None:
+        is_version_change = is_version_summary(change.summary, change.new_version)
+    if old and new and is_version_change:
         return f"roll {name} back from {new} to {old}"
-    summary = change_statement(change).removeprefix(f"{change.label}: ")
-    return f"undo “{to_plain_line(summary, MAX_EDIT_CHARS)}”"
+    return f"undo “{to_plain_line(change_clause(change), MAX_EDIT_CHARS)}”"

@@ -324,6 +324,7 @@ def _changes_of_node(report: ChangeReport, node: str, here: set[str]) -> ChangeR
         readings=tuple(it for it in report.readings if it.change in ids and it.service in here),
         states=tuple(it for it in report.states if it.service in here),
         unreadable=report.unreadable[:MAX_UNREADABLE],
+        limitations=report.limitations[:MAX_UNREADABLE],
         node=node,
     )
 

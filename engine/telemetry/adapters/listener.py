@@ -21,6 +21,7 @@ from aiohttp.http import HttpProcessingError
 from engine.core.clock import Clock
 from engine.core.net.access import ListenConfig
 from engine.core.process.scheduler import next_tick
+from engine.stream.state import DropReason
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.api_request import (
     API_PREFIX,
@@ -210,7 +211,8 @@ class IngestServer:
                 self._budget.spend(TOO_LARGE_WEIGHT)
             if path in self._sources:
                 why = f"a request was rejected: {reason.why}"
-                self._sources[path].drop(self._clock.unix_ms(), 1, why)
+                kind = DropReason.OVERLOAD if reason.is_overload else DropReason.OTHER
+                self._sources[path].drop(self._clock.unix_ms(), 1, why, kind)
             raise
         finally:
             self._held_bytes -= len(packed)
@@ -301,7 +303,7 @@ class IngestServer:
     def _refuse_what_is_too_much(self, path: str) -> None:
         if self._budget is not None and not self._budget.allows(path, self._now_s()):
             self.shed += 1
-            raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; retry later")
+            raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; retry later", is_overload=True)
 
     def _tell(self, batch: Batch, door: str) -> None:
         """Count the records received at the given URL path, and log why any were rejected.

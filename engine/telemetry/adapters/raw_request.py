@@ -35,10 +35,11 @@ WINDOWS = {"identity": 0, "gzip": GZIP_WINDOW, "deflate": zlib.MAX_WBITS}
 class IngestRejection(Exception):
     """An ingest request was rejected. Carries the HTTP status and a message for the sender."""
 
-    def __init__(self, status: int, why: str) -> None:
+    def __init__(self, status: int, why: str, *, is_overload: bool = False) -> None:
         super().__init__(why)
         self.status = status
         self.why = why
+        self.is_overload = is_overload
 
 
 class RawIngestRequest(msgspec.Struct, frozen=True, array_like=True):

@@ -5,7 +5,7 @@ import msgspec
 import pytest
 
 from engine.checks.collector import CheckUnavailableError, Collector, CollectorResult
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, FindingSeverity
 from engine.checks.runner import CheckScheduler
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import SystemClock
@@ -165,3 +165,24 @@ def test_a_huge_number_from_a_monitored_system_can_be_forwarded():
     builder = builder_with(disks := Scripted())
     builder.record(disks, CollectorResult((finding(value=10**30, limit=-(10**30)),)), 1)
     assert msgspec.msgpack.encode(builder.report(0))
+
+
+def test_a_full_stop_in_an_error_does_not_begin_its_remedy():
+    builder = builder_with(disks := Scripted())
+    builder.record_failure(disks, "It printed: No such device. Exiting")
+    (status,) = builder.report(0).collectors
+    assert (status.problem, status.remedy) == ("It printed: No such device. Exiting", "")
+
+    builder.record_failure(disks, "St. Gallen is away", remedy="Set password=hunter22 there.")
+    (status,) = builder.report(0).collectors
+    assert (status.problem, status.remedy[:4]) == ("St. Gallen is away", "Set ")
+    assert status.error.startswith("St. Gallen is away. Set ")
+    assert b"hunter22" not in msgspec.json.encode(status)
+
+    builder.record(disks, CollectorResult(), 1_000)
+    assert builder.report(0).collectors[0].problem == ""
+
+
+def test_the_error_of_an_older_node_is_split_at_its_first_sentence():
+    status = CollectorStatus(name="disks", checks=(), error="It is denied. Grant access.")
+    assert (status.problem, status.remedy) == ("It is denied", "Grant access")

@@ -3,12 +3,13 @@
 from pathlib import Path
 
 from engine.incidents.views.coverage import silent_sources, source_rows
-from engine.stream.state import Health
+from engine.stream.state import DropReason, Health
 from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.logs import Tail
 from engine.telemetry.records import Batch, LogRecord, MetricPoint
 from engine.telemetry.service_names import ServiceNames
+from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.source_register import RECENT_DROP_MS, SourceRegister
 
 NOW_MS = 1_800_000_000_000
@@ -59,6 +60,7 @@ def test_an_unknown_service_is_reported_by_name() -> None:
     source.took(points("basket"), NOW_MS, NAMES)
     row = source_rows(register, NOW_MS)["door /v1/metrics"]
     assert (row.health, row.left_out) == (Health.WARN, 1)
+    assert row.drop_reason == DropReason.UNKNOWN_SERVICE
     assert (
         row.why
         == "'basket' is not a monitored service; the monitored services are orders, payments"
@@ -114,3 +116,14 @@ def test_changed_settings_leave_no_stale_sources_behind() -> None:
 
     states = [(it.name, it.taken, it.why) for it in register.states(NOW_MS + 60_000)]
     assert states == [("Prometheus requests", 4, ""), ("promise to users", 0, "not asked yet")]
+
+
+def test_the_overload_notice_depends_on_the_reason_and_not_on_its_text() -> None:
+    register = SourceRegister()
+    source = register.add("door /v1/logs")
+
+    source.drop(NOW_MS, 1, "reworded", DropReason.OVERLOAD)
+    assert silent_sources(source_rows(register, NOW_MS))[0].startswith("telemetry is being dropped")
+
+    source.drop(NOW_MS, 1, f"a sender's field is called {OVERLOAD_MESSAGE}")
+    assert silent_sources(source_rows(register, NOW_MS)) == []

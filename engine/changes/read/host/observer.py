@@ -60,6 +60,7 @@ class HostObserver(Observer):
         parts: list[Part] = []
         removed: list[PartKey] = []
         unreadable: list[str] = []
+        remedies: dict[str, str] = {}
         for scan in (self._scans[it.name] for it in targets):
             own = list(scan.parts())
             parts += own + self._code.parts(scan, own, known, context)
@@ -72,11 +73,13 @@ class HostObserver(Observer):
                     f"Changes to {denied[0]}{others} of {scan.name} are not seen without read access."
                 )
             if scan.search.is_truncated:
-                unreadable.append(
-                    f"{scan.name} has too many configuration files. At most {MAX_FILES} are watched."
-                )
+                unreadable.append(f"{scan.name} has too many configuration files.")
+                remedies[unreadable[-1]] = f"At most {MAX_FILES} are watched."
         return PartsReading(
-            parts=tuple(parts), removed=tuple(removed), unreadable=tuple(unreadable)
+            parts=tuple(parts),
+            removed=tuple(removed),
+            unreadable=tuple(unreadable),
+            remedies=remedies,
         )
 
     def directories_of(self, service: str) -> list[str]:

@@ -29,6 +29,7 @@ from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckFinding, CollectorStatus
+from engine.core.limitation import Limitation
 from engine.host import clock
 from engine.host.socket_tables import tcp_connections
 
@@ -164,8 +165,9 @@ class StoreCollector(Collector, Generic[ConnectionT]):
                     (refusal_finding(self.store),), unavailable=self.unavailable(others, error)
                 )
             if isinstance(error, AccessDeniedError):
-                reason = f"No access to {name}: {error}. {access.how_to_grant()}"
-                raise CheckUnavailableError(reason, self.permission) from None
+                raise CheckUnavailableError(
+                    f"No access to {name}: {error}", self.permission, remedy=access.how_to_grant()
+                ) from None
             raise CheckUnavailableError(f"{name} cannot be read: {error}.") from None
 
     def close(self) -> None:
@@ -215,15 +217,16 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         )
         return (status,)
 
-    def unsupported(self, subject: str, reason: str, checks: Sequence[str] = ()) -> CollectorStatus:
+    def unsupported(
+        self, subject: str, reason: str, checks: Sequence[str] = (), remedy: str = ""
+    ) -> CollectorStatus:
         """Return the status of a capability that the store lacks. ``checks`` cannot run at all without it."""
         return CollectorStatus(
             name=f"{subject} of {self.service}",
             checks=tuple(checks),
             service=self.service,
-            error=reason,
             is_unsupported=True,
-        )
+        ).because(Limitation(reason, remedy))
 
     def latency(
         self, connection: ConnectionT, access: StoreAccess, context: CheckContext

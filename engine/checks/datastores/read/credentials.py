@@ -112,8 +112,8 @@ def _read_password(config: DatastoreConfig) -> str:
     if config.password_env:
         if config.password_env not in os.environ:
             raise CheckUnavailableError(
-                f"The variable {config.password_env} (password_env) is not set. Set it, or use "
-                "password_file."
+                f"The variable {config.password_env} (password_env) is not set",
+                remedy="Set it, or use password_file.",
             )
         return os.environ[config.password_env]
     if not config.password_file:

@@ -12,6 +12,7 @@ from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_find
 from engine.checks.host.read import cgroups, proc
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus, HostUsage
+from engine.core.limitation import Limitation
 from engine.core.procfs.stat import CpuTimes
 from engine.host import clock, identity, kernel
 from engine.host.procfs import read_cpu_times
@@ -131,9 +132,8 @@ def _unsupported() -> Iterator[CollectorStatus]:
         yield CollectorStatus(
             name="I/O pressure",
             checks=(load.IO_PRESSURE.id,),
-            error="the kernel does not report pressure (PSI). Boot it with psi=1",
             is_unsupported=True,
-        )
+        ).because(Limitation("the kernel does not report pressure (PSI)", "Boot it with psi=1"))
     if not cgroups.are_mounted():
         yield CollectorStatus(
             name="service limits",

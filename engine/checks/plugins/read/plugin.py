@@ -44,12 +44,14 @@ class PluginCollector(Collector):
             done = HOST.run_plugin(check.run, user, self._limit_s)
         except TimeoutError:
             raise CheckUnavailableError(
-                f"The plugin was killed after {check.timeout}. Raise its timeout if that is too short."
+                f"The plugin was killed after {check.timeout}",
+                remedy="Raise its timeout if that is too short.",
             ) from None
         except PermissionError:
             who = check.user or ("this user" if user is None else "nobody")
             raise CheckUnavailableError(
-                f"{who} cannot run {check.run[0]}. Correct its permissions, or set another user."
+                f"{who} cannot run {check.run[0]}",
+                remedy="Correct its permissions, or set another user.",
             ) from None
         except OSError as error:
             raise CheckUnavailableError(f"{check.run[0]} failed: {error.strerror}.") from None
@@ -63,7 +65,7 @@ class PluginCollector(Collector):
             return None if own else NOBODY
         if (user := user_with_name(name)) is None or not user.uid:
             what = "does not exist" if user is None else "has the rights of root"
-            raise CheckUnavailableError(f"The user {name} {what}. Name another user.")
+            raise CheckUnavailableError(f"The user {name} {what}", remedy="Name another user.")
         if own not in (0, user.uid):
             raise CheckUnavailableError(f"Only root can run a plugin as {name}.", "root")
         return user

@@ -88,7 +88,8 @@ class FlowCollector(Collector):
             self._tls = self._tls or client_context(flow.ca_file, verify=flow.verify_tls)
         except OSError as error:
             raise CheckUnavailableError(
-                f"ca_file {flow.ca_file} cannot be used ({error.strerror}). Correct the path."
+                f"ca_file {flow.ca_file} cannot be used ({error.strerror})",
+                remedy="Correct the path.",
             ) from None
         addresses = {origin[1]: flow.connect_to} if origin and flow.connect_to else {}
         session = HttpSession(self._tls, addresses)
@@ -116,7 +117,9 @@ def _secret(name: str, source: SecretConfig) -> str:
         path = Path(source.file)
         try:
             if files.status(path).st_mode & 0o077:
-                raise CheckUnavailableError(f"Other users can read {path}. Run: chmod 600 {path}")
+                raise CheckUnavailableError(
+                    f"Other users can read {path}", remedy=f"Run: chmod 600 {path}"
+                )
             value = read_bounded_text(path, MAX_SECRET_BYTES, "keep one value in it").rstrip("\n")
         except (OSError, Malformed) as error:
             raise CheckUnavailableError(
@@ -124,5 +127,5 @@ def _secret(name: str, source: SecretConfig) -> str:
             ) from None
     if not value.strip():
         where = source.file or f"the variable {source.env}"
-        raise CheckUnavailableError(f"${{{name}}} has no value. Put one in {where}.")
+        raise CheckUnavailableError(f"${{{name}}} has no value", remedy=f"Put one in {where}.")
     return value

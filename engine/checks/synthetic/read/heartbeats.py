@@ -113,8 +113,8 @@ class PingCollector(Collector):
             self._server = serve(host_and_port("heartbeat_listen", self._listen), self._ping)
         except OSError as error:
             raise CheckUnavailableError(
-                f"Cannot listen on {self._listen} ({error.strerror}). Set heartbeat_listen in "
-                "[checks] to a free port."
+                f"Cannot listen on {self._listen} ({error.strerror})",
+                remedy="Set heartbeat_listen in [checks] to a free port.",
             ) from None
         self._stored = load_pings(self._state_dir)
         self._excuse(now_ms)
@@ -190,7 +190,7 @@ class JobFileCollector(Collector):
         finding = heartbeats.file_finding(job, newest, context.now_ms)
         if finding and len(paths) > MAX_FILES:
             raise CheckUnavailableError(
-                f"More than {MAX_FILES:,} files match {job.files}. Use a narrower pattern."
+                f"More than {MAX_FILES:,} files match {job.files}", remedy="Use a narrower pattern."
             )
         return CollectorResult((finding,) if finding else ())
 
@@ -228,8 +228,8 @@ def _has_size(path: str, min_bytes: int) -> bool:
     for index, entry in enumerate(found):
         if index > MAX_FILES:
             raise CheckUnavailableError(
-                f"The first {MAX_FILES:,} entries in {path} have less than min_bytes. "
-                "Lower it, or name a file that the job writes last."
+                f"The first {MAX_FILES:,} entries in {path} have less than min_bytes",
+                remedy="Lower it, or name a file that the job writes last.",
             )
         try:
             status = host_files.status(entry, follow=index == 0)
