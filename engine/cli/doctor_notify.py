@@ -153,8 +153,9 @@ def _exposed(secrets: Secrets) -> Iterator[DoctorFinding]:
 
 def _secret(where: str, name: str, secrets: Secrets) -> DoctorFinding:
     try:
-        secrets.need(name)
+        if secrets.find(name):
+            return DoctorFinding(where, DoctorStatus.OK, f"{name} found")
     except Malformed as error:
-        detail, _, mend = str(error).partition(": ")
-        return DoctorFinding(where, DoctorStatus.MISSING, detail, mend)
-    return DoctorFinding(where, DoctorStatus.OK, f"{name} found")
+        return DoctorFinding(where, DoctorStatus.MISSING, str(error))
+    missing = secrets.describe_missing(name)
+    return DoctorFinding(where, DoctorStatus.MISSING, missing.problem, missing.remedy)

@@ -13,6 +13,7 @@ from pathlib import Path
 import platformdirs
 
 from engine.core.codec import Malformed
+from engine.core.limitation import Limitation
 from engine.core.process.child_config import hidden_environment, read_secret_file
 from engine.notify.settings import NotifyConfig
 
@@ -97,9 +98,14 @@ class Secrets:
         """
         if found := self.find(name):
             return found
-        raise Malformed(
-            f"the secret {name} is missing ({SECRETS[name]}): write it to "
-            f"{self.folder / name} with mode 0600, or set ${variable_of(name)}"
+        missing = self.describe_missing(name)
+        raise Malformed(f"{missing.problem}: {missing.remedy}")
+
+    def describe_missing(self, name: str) -> Limitation:
+        """Return what the missing secret ``name`` is, and where to put it."""
+        return Limitation(
+            f"the secret {name} is missing ({SECRETS[name]})",
+            f"write it to {self.folder / name} with mode 0600, or set ${variable_of(name)}",
         )
 
 

@@ -42,7 +42,9 @@ class _HandoverChannel:
         message, alarm = letter.message, letter.message.alarm
         assert alarm is not None, "this channel receives only alarms"
         whose = {"fleet": message.fleet, "cluster": message.cluster[:12]}
-        body = msgspec.json.encode({"alarm": alarm, **whose, "at_ms": self._clock.unix_ms()})
+        fields = msgspec.structs.asdict(alarm)
+        del fields["ends_with_command"]  # It only affects the layout of notifications.
+        body = msgspec.json.encode({"alarm": fields, **whose, "at_ms": self._clock.unix_ms()})
         try:
             await self._deliver(body)
         except DeliveryError as error:
