@@ -28,6 +28,7 @@ RULE_SOURCES = (
     "engine/core/stats",
     "engine/telemetry/known_causes.py",
     "engine/telemetry/cause_patterns.py",
+    "engine/integrations/*/log_patterns.py",
     "engine/agents",
 )
 """The source files and directories whose rules are tested."""
@@ -198,7 +199,7 @@ def _collections(folder: Path | None) -> Mapping[str, Cases]:
 
 
 def _sources() -> list[Path]:
-    found = [ROOT / place for place in RULE_SOURCES]
+    found = [it for place in RULE_SOURCES for it in sorted(ROOT.glob(place))]
     return [it for one in found for it in ([one] if one.is_file() else sorted(one.rglob("*.py")))]
 
 

@@ -2,4 +2,4 @@
 
 from engine.walk.repairs import SocketSettings
 
-SOCKET_SETTINGS = SocketSettings("pgbouncer", "`unix_socket_group` and `unix_socket_mode`", rank=60)
+SOCKET_SETTINGS = SocketSettings("pgbouncer", "`unix_socket_group` and `unix_socket_mode`", rank=40)
