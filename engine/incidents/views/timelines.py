@@ -52,7 +52,6 @@ from engine.incidents.views.later_text import external_author
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
 from engine.remediation.resources.bindings import Binding
-from engine.stream.extension_columns import base_column_names
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
@@ -97,11 +96,19 @@ _GLOBAL_EVENT_KINDS = frozenset(
 )
 
 
-def _with_added_columns(fields: Iterable[str]) -> tuple[str, ...]:
-    """Return the current fields of a stored type. An older ``TimelineEntry`` gets defaults for the new ones."""
-    stored, current = tuple(fields), TimelineEntry.__struct_fields__
-    is_entry = len(stored) >= len(base_column_names(TimelineEntry))
-    return current if is_entry and stored == current[: len(stored)] else stored
+_RELEASED_ENTRY_FIELDS = TimelineEntry.__struct_fields__[:7]
+"""The fields that a snapshot lists for an entry. Values are stored by name, so later ones are optional."""
+
+
+def _released_fields(fields: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the fields of a type as a snapshot lists them."""
+    return _RELEASED_ENTRY_FIELDS if fields == TimelineEntry.__struct_fields__ else fields
+
+
+def _current_fields(listed: Iterable[str]) -> tuple[str, ...]:
+    """Return the fields of a type for which a snapshot has ``listed``."""
+    fields = tuple(listed)
+    return TimelineEntry.__struct_fields__ if fields == _RELEASED_ENTRY_FIELDS else fields
 
 
 class IncidentTimelines:
@@ -278,7 +285,8 @@ class IncidentTimelines:
             *(getattr(self, it) for it in _SNAPSHOT_FIELDS),
         ]
         packed = packer.pack(parts)
-        return encode((_SNAPSHOT_FIELDS, list(packer.kinds.items()), packed))
+        kinds = [(name, _released_fields(it)) for name, it in packer.kinds.items()]
+        return encode((_SNAPSHOT_FIELDS, kinds, packed))
 
     def resume(self, state: bytes) -> None:
         """Restore the timelines from the snapshot ``state``, and queue their rows to be sent to the UI again.
@@ -288,7 +296,7 @@ class IncidentTimelines:
         """
         try:
             names, kinds, packed = msgspec.msgpack.decode(state)
-            unpack = make_unpacker({name: _with_added_columns(it) for name, it in kinds})
+            unpack = make_unpacker({name: _current_fields(it) for name, it in kinds})
             head, epochs, *parts = cast("list[Any]", unpack(packed))
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None

@@ -173,7 +173,7 @@ def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
         current = f"{kind.__module__}:{kind.__qualname__}"
         assert f"{module}:{renamed.get((module, called), called)}" == current
         assert (current_class_name(name), stored_class_name(current)) == (current, name)
-        assert list(packing._fields_of(kind)) == released[name], name
+        assert list(timelines._released_fields(packing._fields_of(kind))) == released[name], name
 
 
 def test_the_search_for_classes_finds_all_that_real_snapshots_name(data_dir: Path) -> None:

@@ -33,8 +33,7 @@ def without_new_columns(value):
     if isinstance(value, dict):
         return {key: it for key, it in value.items() if key not in ("title", "note")}
     if isinstance(value, list):
-        is_table = value[-2:] == ["title", "note"]
-        return value[:-2] if is_table else [without_new_columns(it) for it in value]
+        return [without_new_columns(it) for it in value]
     return value
 
 
