@@ -43,9 +43,8 @@ class NarratedDrills:
     async def _tour(self) -> RunRecord:
         number = 1
         while True:
-            record = await self._drill(
-                tour.STOPS[number - 1].plan(), None, tour.announcement(number)
-            )
+            stop = tour.STOPS[number - 1]
+            record = await self._drill(stop.plan(), None, tour.announcement(number), stop.target)
             self._narrate(Narration(tour.conclusion(number, record), passed=not record.failure))
             if record.failure or number == len(tour.STOPS):
                 return record
@@ -53,13 +52,17 @@ class NarratedDrills:
             await asyncio.sleep(READING_TIME_S * self._in_console)
 
     async def _drill(
-        self, plan: ExperimentPlan, agent_fault: str | None, announcement: str = ""
+        self,
+        plan: ExperimentPlan,
+        agent_fault: str | None,
+        announcement: str = "",
+        target: str = "",
     ) -> RunRecord:
         drill = Drill(self._running, plan, "swarm", agent_fault)
         try:
             if announcement:
                 await drill.ready()
-                self._narrate(Narration(announcement))
+                self._narrate(Narration(announcement, target=target))
             record = await drill.run()
             await drill.let_customers_return()
         finally:

@@ -25,6 +25,8 @@ class Narration(msgspec.Struct, frozen=True):
     text: str
     passed: bool | None = None
     """The result that the text reports. None for the announcement of a drill."""
+    target: str = ""
+    """The service that an announcement names as the drill's target."""
 
 
 def write_narration(paths: DataPaths, narration: Narration) -> None:

@@ -11,6 +11,7 @@ from contextlib import suppress
 
 import msgspec
 import structlog
+from msgspec.structs import replace
 
 from chaos.drill.active_marker import is_drill_active, read_narration
 from chaos.drill.experiments import list_experiments
@@ -56,20 +57,24 @@ class DrillLauncher:
         self._passed: bool | None = None
         self._times: DrillTimes | None = None
         self._offers: tuple[str, ...] | None = None
+        self._choices: tuple[tuple[str, str], ...] = ()
 
     @property
     def row(self) -> DrillRow:
         """The drill status for UI clients. Only the demo's tour names a fault in advance."""
+        return replace(self._status(), choices=self._choices)
+
+    def _status(self) -> DrillRow:
         runs = self._busy
         if self._process is None and self._offered() and (told := read_narration(self._paths)):
             if runs and told.passed is None:
-                return DrillRow(runs, told.text, self._offered())
+                return DrillRow(runs, told.text, self._offered(), target=told.target)
             if not runs and told.passed is not None:
                 return DrillRow(runs, "", self._offered(), told.text, told.passed)
         if runs:
             if self._listening is None or self._listening.done():
                 self._times = None  # ``lab drill`` started this drill, and reports its own times.
-            return DrillRow(runs, DRILL_BANNER, self._offered(), times=self._times)
+            return DrillRow(runs, DRILL_BANNER, self._offered(), times=self._times, target="")
         return DrillRow(runs, "", self._offered(), self._last, self._passed, self._times)
 
     async def order(self, order: DrillCommand) -> str:
@@ -145,6 +150,7 @@ class DrillLauncher:
                     else len(FEATURED_EXPERIMENTS)
                 )
             )
+            self._choices = tuple((it.name, it.summary) for it in known)
             self._offers = tuple(f"{it.name} {it.summary}" for it in known)
         return self._offers
 

@@ -19,6 +19,8 @@ class TourStop(NamedTuple):
     """The values for the experiment's placeholders."""
     announcement: str
     fix: str
+    target: str = ""
+    """The service that ``announcement`` names."""
 
     def plan(self) -> ExperimentPlan:
         """Return the run of the experiment."""
@@ -33,18 +35,21 @@ STOPS = (
         {},
         "a crash. The payments service is killed, so nobody can buy anything.",
         "restarted payments",
+        "payments",
     ),
     TourStop(
         "bad-deploy",
         {"service": "cart", "release": "1.1.0"},
         "a bad release. Cart 1.1.0 fails one request in three, and a restart would not help.",
         "judged the release unhealthy and undid it",
+        "cart",
     ),
     TourStop(
         "database-lock",
         {"table": "charges"},
         "a database lock. A report leaves its transaction open, and all payments wait behind it.",
         "ended the report's session and restarted nothing",
+        "payments",
     ),
 )
 

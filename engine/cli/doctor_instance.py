@@ -25,12 +25,19 @@ from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.views.notifier_client import notify_settings_of
+from engine.stream import legacy_rows
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
-from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
+from engine.stream.state import (
+    CHECK_SOURCE_PREFIX,
+    DropReason,
+    Health,
+    ScreenState,
+    ServiceRow,
+    SourceRow,
+)
 from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order
 from engine.telemetry.samples import USERS
-from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
 ACTUATOR_WAIT_S = 5.0
 """Time that the actuator gets to enter an epoch that has just begun."""
@@ -146,8 +153,8 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     why = f": {row.why}" if row.why else ""
     hint = (
         f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
-        # An engine of an earlier release uses the second phrase.
-        if UNKNOWN_SERVICE_MESSAGE in row.why or "is no service of the manifest" in row.why
+        if row.drop_reason == DropReason.UNKNOWN_SERVICE
+        or (row.drop_reason is None and legacy_rows.has_unknown_service(row))
         else ""
     )
     return DoctorFinding(

@@ -312,6 +312,10 @@ class DiscoveryResult(msgspec.Struct, frozen=True):
     services: tuple[DiscoveredService, ...] = ()
     omissions: tuple[Omission, ...] = ()
     """What the tool runs but is not monitored, with the reason."""
+    is_absent: bool = False
+    """Whether the tool did not answer because it is not installed or not running."""
+    is_denied: bool = False
+    """Whether the tool did not answer because this user lacks a permission."""
 
 
 class CallEvidence(StrEnum):

@@ -31,7 +31,7 @@ class DiscoveryTool(NamedTuple):
 def missing(tool: DiscoveryTool) -> DiscoveryResult:
     """Return the result for a missing tool, with an install command if this machine needs it."""
     hint = f"sudo apt-get install {tool.package}" if files.exists(tool.needed_by) else ""
-    return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", hint)
+    return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", hint, is_absent=True)
 
 
 async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | DiscoveryResult:
@@ -47,7 +47,9 @@ async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | Dis
         return answer
     complaint = answer.complaint.lower()
     if any(word in complaint for word in _DENIED):
-        return DiscoveryResult(tool.asks, False, "permission denied for this user", tool.for_rights)
+        return DiscoveryResult(
+            tool.asks, False, "permission denied for this user", tool.for_rights, is_denied=True
+        )
     if any(word in complaint for word in UNREACHABLE):
         return DiscoveryResult(tool.asks, False, "cannot connect", tool.for_silence)
     return DiscoveryResult(

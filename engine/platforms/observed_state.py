@@ -14,9 +14,10 @@ __all__ = ["ObservedState", "StateUnavailableError"]
 class StateUnavailableError(Exception):
     """A service's state cannot be read now. The error has the reason and a command that fixes it."""
 
-    def __init__(self, why: str, mend: str = "") -> None:
+    def __init__(self, why: str, mend: str = "", *, is_denied: bool = False) -> None:
         super().__init__(why)
         self.mend = mend
+        self.is_denied = is_denied
 
 
 class ObservedState(msgspec.Struct, frozen=True):

@@ -26,6 +26,8 @@ class OwnerAdvice(NamedTuple):
     """Returns the next step for a finding, without a command that the owner would undo."""
     source: Callable[[ChangeOwner], str]
     """Names the place in which a person changes the service."""
+    is_rollback_command: Callable[[OrchestratorFinding, ChangeOwner, bool], bool] | None = None
+    """Checks whether ``remedy`` ends with the owner's own rollback command. The flag is ``is_release``."""
 
 
 OWNER_ADVICE = ExtensionPoint[OwnerAdvice]("owners")

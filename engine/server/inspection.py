@@ -348,16 +348,14 @@ def _discovery_statuses(
 ) -> Iterator[CollectorStatus]:
     """Yield a status for each orchestrator that exists but that did not answer."""
     for it in results:
-        if not it.answered and "denied" in it.said.lower():
+        if it.is_denied:
             yield CollectorStatus(
                 name=f"services of {it.tool}",
                 checks=(SERVICE_DOWN.id,),
                 error=it.said,
                 permission="root",
             )
-        elif not it.answered and not any(
-            why in it.said for why in ("not installed", "not running")
-        ):
+        elif not (it.answered or it.is_absent):
             reason = redact_example(it.said)
             yield CollectorStatus(
                 name=f"services of {it.tool}",

@@ -49,6 +49,7 @@ from engine.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
 from engine.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_upstream
 from engine.checks.traffic.visited_pages import VisitedPage, VisitedPages
+from engine.core.limitation import Limitation
 from engine.host import kernel
 from engine.topology.model import SystemMap
 
@@ -712,7 +713,7 @@ class TrafficCollector(Collector):
                     permission=f"read access to {found.denied}",
                     is_omission=True,
                 )
-            error, permission = found.error, ""
+            error, remedy, permission = found.error, "", ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"
             if self._services[name].kind == "http" and (
@@ -723,31 +724,32 @@ class TrafficCollector(Collector):
             if full := next(filter(None, (it.path_on_full_disk() for it in files)), ""):
                 error = (
                     f"The access log {full} is on a full filesystem, so requests are missing "
-                    "from the counts. Free space on that filesystem."
+                    "from the counts."
                 )
+                remedy = "Free space on that filesystem."
             if not error and found.server and not self._has_log(name):
-                error, permission = _missing_log(name, found, once=context.once)
+                error, remedy, permission = _missing_log(name, found, once=context.once)
             if error:
                 yield CollectorStatus(
                     name=f"access log of {name}",
                     checks=self.checks,
                     service=name,
-                    error=error,
                     permission=permission,
-                )
+                ).because(Limitation(error, remedy))
 
 
-def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, str]:
-    """Return why a web server has no readable access log, and the permission that is missing."""
+def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, str, str]:
+    """Return why a web server has no readable access log, the remedy and the missing permission."""
     setting = "name the file in [[checks.traffic.access_log]]"
     if found.denied:
         reason = f"No access log of {service} can be read, because {found.denied} is not readable."
-        return f"{reason} Grant access, or {setting}.", f"read access to {found.denied}"
+        return reason, f"Grant access, or {setting}.", f"read access to {found.denied}"
     conventions = TRAFFIC.for_program(found.server)
     enable = conventions.how_to_enable if conventions else "Turn its access log on"
     if once:
-        return f"{service} has no access log with requests. If logging is off: {enable}.", ""
+        return f"{service} has no access log with requests.", f"If logging is off: {enable}.", ""
     return (
-        f"{service} has not logged a request in a known format yet. {enable}, or {setting}.",
+        f"{service} has not logged a request in a known format yet.",
+        f"{enable}, or {setting}.",
         "",
     )

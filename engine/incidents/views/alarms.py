@@ -393,13 +393,17 @@ def _by_orchestrator(
     finding = cited_finding(evidence) if evidence is not None else None
     if evidence is None or finding is None:
         return None
-    why, remedy = (
-        "the orchestrator reports the cause",
-        _remedy_command(finding, best, resources, window),
-    )
+    why = "the orchestrator reports the cause"
+    remedy, is_command = _remedy_command(finding, best, resources, window)
     if _is_finding_cleared(finding, best.service, window, now_ms):
-        why, remedy = "the problem that the orchestrator reported has cleared", ""
-    return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=evidence.template)
+        why, remedy, is_command = (
+            "the problem that the orchestrator reported has cleared",
+            "",
+            False,
+        )
+    return msgspec.structs.replace(
+        alarm, why=why, remedy=remedy, line=evidence.template, ends_with_command=is_command
+    )
 
 
 def _is_finding_cleared(
@@ -420,15 +424,17 @@ def _remedy_command(
     best: Hypothesis,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None,
-) -> str:
-    """Return the remedy for an orchestrator's finding, with a command that works in any directory."""
+) -> tuple[str, bool]:
+    """Return the remedy for an orchestrator's finding, and whether it ends with the owner's rollback command."""
     binding = resources.get(best.service)
     advice = OWNER_ADVICE.of(binding.folder) if isinstance(binding, OrchestratorBinding) else None
     if advice is None:
-        return remedy_for_finding(finding)
+        return remedy_for_finding(finding), False
     state = window.changes.state(best.service) if window is not None else None
     owner, is_release = state.owner if state else None, best.kind is FaultKind.BAD_DEPLOY
-    return advice.remedy(finding, binding, owner, is_release=is_release)
+    is_rollback = advice.is_rollback_command
+    is_command = bool(owner and is_rollback and is_rollback(finding, owner, is_release))
+    return advice.remedy(finding, binding, owner, is_release=is_release), is_command
 
 
 def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:

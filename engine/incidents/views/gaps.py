@@ -11,7 +11,7 @@ from engine.core.installation import COMMAND
 from engine.incidents.views.coverage import (
     name_services,
     unavailable_check_rows,
-    unseen_change_rows,
+    unseen_changes,
 )
 from engine.stream.labels import source_label
 from engine.stream.state import CHECK_SOURCE_PREFIX, GapRow, Health, ScreenState
@@ -78,9 +78,9 @@ def _unavailable_checks(reports: Iterable[CheckReport]) -> Iterator[GapRow]:
             one = CheckReport(at_ms=report.at_ms, collectors=(status,), node=report.node)
             for name in unavailable_check_rows([one]):
                 grant = f"Grant {status.permission}" if status.permission else ""
-                summary = f"Not checked: {name.removeprefix(CHECK_SOURCE_PREFIX)} ({fact})"
+                what = f"{name.removeprefix(CHECK_SOURCE_PREFIX)} ({fact})"
                 remedy = fix or grant or f"For details, run: {COMMAND} inspect"
-                yield GapRow(name, status.service, summary, remedy)
+                yield GapRow(name, status.service, f"Not checked: {what}", remedy, what)
 
 
 def _service_gaps(
@@ -142,9 +142,8 @@ def _grouped(
 
 
 def _unseen_changes(window: SlidingWindow) -> Iterator[GapRow]:
-    for name, row in unseen_change_rows(window.changes.reports.values()).items():
-        fact, _, fix = row.why.removeprefix("limited: ").partition(". ")
-        yield GapRow(name, "", fact, fix or _DOCTOR)
+    for name, it in unseen_changes(window.changes.reports.values()).items():
+        yield GapRow(name, "", it.problem.rstrip("."), it.remedy.rstrip(".") or _DOCTOR)
 
 
 def _unparsed_logs(state: ScreenState) -> Iterator[GapRow]:

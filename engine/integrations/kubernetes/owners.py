@@ -100,4 +100,8 @@ def owner_source(owner: ChangeOwner) -> str:
     return f"{owner.repository}, the repository of {named}{commit}"
 
 
-OWNERS = OwnerAdvice(remedy_for_workload, owner_source)
+def _is_helm_rollback(finding: OrchestratorFinding, owner: ChangeOwner, is_release: bool) -> bool:
+    return owner.tool == HELM and (is_release or " rollout undo " in finding.meaning.command)
+
+
+OWNERS = OwnerAdvice(remedy_for_workload, owner_source, _is_helm_rollback)

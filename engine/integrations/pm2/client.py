@@ -93,7 +93,11 @@ async def call_pm2(
     except TimeoutError:
         problem = f"did not respond within {timeout_s:g} s"
     except OSError as error:
-        problem = f"cannot be reached: {(error.strerror or str(error)).lower()}"
+        raise StateUnavailableError(
+            f"the PM2 daemon of {user} cannot be reached: {(error.strerror or str(error)).lower()}",
+            pm2_line(user, home, "list"),
+            is_denied=isinstance(error, PermissionError),
+        ) from None
     except (EOFError, ValueError, RecursionError):
         problem = "sent an invalid response"
     raise StateUnavailableError(f"the PM2 daemon of {user} {problem}", pm2_line(user, home, "list"))

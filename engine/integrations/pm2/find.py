@@ -77,7 +77,9 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
         except DaemonDownError:
             applications, state = _saved_applications(home), "down (PM2 is not running)"
     except StateUnavailableError as error:
-        return DiscoveryResult("pm2", False, one_line(str(error)), one_line(error.mend))
+        return DiscoveryResult(
+            "pm2", False, one_line(str(error)), one_line(error.mend), is_denied=error.is_denied
+        )
     resources: dict[str, dict[str, str]] = {}
     for app, named in list(applications.items()):
         resources[app] = {"type": "pm2", "app": app, "user": user, "home": home}

@@ -26,10 +26,8 @@ class RabbitmqDriver(StoreDriver):
     """RabbitMQ with its management plugin."""
 
     type = StoreType.RABBITMQ
-    api_hint = (
-        "has no management API. Run `rabbitmq-plugins enable rabbitmq_management`. If the plugin "
-        "is enabled"
-    )
+    api_hint = "has no management API"
+    api_remedy = "Run `rabbitmq-plugins enable rabbitmq_management`. If the plugin is enabled"
     statement_tool = "rabbitmqctl"
     """It reads the password from its standard input."""
 

@@ -98,7 +98,7 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
             f"permanent fix, set chmod=0770 and chown=OWNER:GROUP in [unix_http_server], with a group of {who}"
         )
         return StateUnavailableError(
-            why, shlex.join(("sudo", "setfacl", "-m", f"u:{who}:rw", path))
+            why, shlex.join(("sudo", "setfacl", "-m", f"u:{who}:rw", path)), is_denied=True
         )
     if not files.exists(path):
         return StateUnavailableError(f"{path}: no such socket", "sudo systemctl start supervisor")
@@ -113,7 +113,9 @@ def _password(path: Path) -> str:
         password = files.read_bytes(path).decode("utf-8-sig").strip("\r\n")
     except (OSError, UnicodeDecodeError) as error:
         raise StateUnavailableError(
-            f"{path}: cannot read the password: {error}", f"ls -l {path}"
+            f"{path}: cannot read the password: {error}",
+            f"ls -l {path}",
+            is_denied=isinstance(error, PermissionError),
         ) from None
     if mode & 0o077:
         raise StateUnavailableError(

@@ -30,7 +30,7 @@ def questions(
     """Return the discovery queries: one for each supervisord."""
     asked = where.supervisord or sockets()
     if not asked:
-        tell(DiscoveryResult(NAME, False, "not running on this machine"))
+        tell(DiscoveryResult(NAME, False, "not running on this machine", is_absent=True))
     return [look(it) for it in asked]
 
 
@@ -71,7 +71,7 @@ async def look(socket: str) -> DiscoveryResult:
     try:
         programs = await call_supervisord(Supervisord(socket, "all"), "getAllProcessInfo")
     except StateUnavailableError as error:
-        return DiscoveryResult(NAME, False, str(error), error.mend)
+        return DiscoveryResult(NAME, False, str(error), error.mend, is_denied=error.is_denied)
     except Fault as error:
         return DiscoveryResult(
             NAME, False, f"{socket}: the request failed with code {error.faultCode}"

@@ -69,12 +69,12 @@ async def _units(facts_of: Callable[[Unit], UnitFacts]) -> DiscoveryResult:
         answer = await query_tool("systemctl", *_SHOW)
         sockets = await query_tool("systemctl", "show", "--property=Id,Accept,SubState", "*.socket")
     except FileNotFoundError:
-        return DiscoveryResult("systemd", False, "systemctl is not installed")
+        return DiscoveryResult("systemd", False, "systemctl is not installed", is_absent=True)
     except ToolQueryError as error:
         return DiscoveryResult("systemd", False, str(error), "systemctl status")
     if answer.code or not answer.text.strip():
         if not files.is_directory("/run/systemd/system"):
-            return DiscoveryResult("systemd", False, "not running on this machine")
+            return DiscoveryResult("systemd", False, "not running on this machine", is_absent=True)
         return DiscoveryResult("systemd", False, "not accessible to this user", "systemctl status")
     services, omissions = await asyncio.to_thread(inventory.select_units, answer.text, facts_of)
     omissions += tuple(

@@ -376,12 +376,15 @@ def locate(
         endpoints = [] if api_hint else [_configured_endpoint(url[1], kind)]
     if not endpoints:
         if server is None:
-            problem = f"{service} has no running server process. If it runs on another host"
+            problem, when = f"{service} has no running server process", "If it runs on another host"
         elif api_hint:
-            problem = f"{service} {api_hint}"
+            problem, when = f"{service} {api_hint}", profile_of(kind).api_remedy
         else:
-            problem = f"{service} does not accept connections yet. If it has started"
-        raise CheckUnavailableError(f"{problem}, set address in [checks.datastore.{service}].")
+            problem, when = f"{service} does not accept connections yet", "If it has started"
+        setting = f"set address in [checks.datastore.{service}]."
+        if not when:
+            raise CheckUnavailableError(f"{problem}, {setting}")
+        raise CheckUnavailableError(problem, remedy=f"{when}, {setting}")
     return StoreAccess(
         service=service,
         type=kind,

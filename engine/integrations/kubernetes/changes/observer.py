@@ -74,6 +74,7 @@ class NamespaceObserver(Observer):
         self._due_s = 0.0
         self._error = ""
         self._unreadable: list[str] = []
+        self._remedies: dict[str, str] = {}
         self._contents: dict[tuple[ChangeOwner, Revision], Contents] = {}
 
     def read(self, context: CheckContext, known: Known) -> PartsReading:
@@ -90,6 +91,7 @@ class NamespaceObserver(Observer):
                 self._error = str(error)
             else:
                 self._error, self._unreadable = "", list(reading.unreadable)
+                self._remedies = reading.remedies
                 self._watched, self._contents = query.watched, query.contents
                 is_waiting = not all(it.is_loaded for it in reading.parts)
                 self._watched_kinds = ("Service", "Ingress", *(["Pod"] if is_waiting else []))
@@ -97,7 +99,7 @@ class NamespaceObserver(Observer):
                 return reading
         if self._error:
             raise CheckUnavailableError(self._error)
-        return PartsReading(unreadable=tuple(self._unreadable))
+        return PartsReading(unreadable=tuple(self._unreadable), remedies=self._remedies)
 
     def _relevant(self, listed: Mapping[ObjectKey, str]) -> dict[ObjectKey, str]:
         kinds, watched = self._watched_kinds, self._watched
@@ -118,6 +120,7 @@ class _NamespaceQuery:
         self._objects: dict[ObjectKey, RawObject] = {}
         self._listed_kinds: set[str] = set()
         self._unreadable: list[str] = []
+        self._remedies: dict[str, str] = {}
         self._queries: dict[object, asyncio.Future[Any]] = {}
         self.watched: set[ObjectKey] = {(it.kind, it.deployment) for it in bindings.values()}
         self.contents: dict[tuple[ChangeOwner, Revision], Contents] = {}
@@ -148,6 +151,7 @@ class _NamespaceQuery:
             parts=tuple(it for own in parts for it in own),
             removed=tuple(removed),
             unreadable=tuple(dict.fromkeys(self._unreadable)),
+            remedies=self._remedies,
         )
 
     async def _read_objects(self) -> None:
@@ -158,8 +162,9 @@ class _NamespaceQuery:
         if forbidden:
             self._unreadable.append(
                 f"Changes to {', '.join(forbidden)} in {self._one.namespace} cannot be seen without "
-                f"permission to list them. See {_PERMISSIONS}."
+                "permission to list them."
             )
+            self._remedies[self._unreadable[-1]] = f"See {_PERMISSIONS}."
 
     async def _read_secrets(self, names: Sequence[str]) -> None:
         if not names:
@@ -169,9 +174,9 @@ class _NamespaceQuery:
         if listed or not forbidden:
             self._refresh_within(REFRESH_S)
         if forbidden:
-            self._unreadable.append(
-                f"Changes to Secrets in {self._one.namespace} cannot be seen. That needs permission "
-                "to read their values, which is not granted by default."
+            self._unreadable.append(f"Changes to Secrets in {self._one.namespace} cannot be seen.")
+            self._remedies[self._unreadable[-1]] = (
+                "That needs permission to read their values, which is not granted by default."
             )
         else:
             self._listed_kinds.add("Secret")

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.checks.collector import CollectorResult
 from engine.checks.model import CollectorStatus
 from engine.core.installation import COMMAND
+from engine.core.limitation import Limitation
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from engine.integrations.kubernetes.diagnosis.sites import namespace_map, with_namespaces
@@ -76,8 +77,8 @@ class ClusterMapper:
 
 def _unavailable(namespaces: list[str]) -> Iterator[CollectorStatus]:
     if namespaces:
-        error = (
-            f"no permission to list Ingresses in {', '.join(sorted(set(namespaces)))}. "
-            f"Apply the output of: {COMMAND} connect --print-permissions"
+        why = Limitation(
+            f"no permission to list Ingresses in {', '.join(sorted(set(namespaces)))}",
+            f"Apply the output of: {COMMAND} connect --print-permissions",
         )
-        yield CollectorStatus(name="Kubernetes sites", checks=(), error=error)
+        yield CollectorStatus(name="Kubernetes sites", checks=()).because(why)

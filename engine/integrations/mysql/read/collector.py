@@ -44,8 +44,9 @@ MAX_TABLES = 2_000
 _INTEGER_BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 _SERVER_USERS = ("system user", "event_scheduler")
 _SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema')"
-_NO_LOCK_LIST = (
-    "the server does not list all of them, so some locks are only escalated. Set performance_schema = ON and "
+_NO_LOCK_LIST = "the server does not list all of them, so some locks are only escalated"
+_LIST_LOCKS = (
+    "Set performance_schema = ON and "
     "performance_schema_instrument = 'wait/lock/metadata/sql/mdl=ON', and restart the server"
 )
 
@@ -128,7 +129,9 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         self._unsupported = ()
         with suppress(StoreError):
             if not connection.query(_METADATA_LOCKS):
-                self._unsupported = (self.unsupported("lock holders", _NO_LOCK_LIST),)
+                self._unsupported = (
+                    self.unsupported("lock holders", _NO_LOCK_LIST, remedy=_LIST_LOCKS),
+                )
         return connection
 
     def stop_session(self, session: Session, *, end: bool, may_have_writes: bool) -> bool:
