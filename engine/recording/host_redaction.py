@@ -175,13 +175,13 @@ def _is_secret_field(name: str) -> bool:
 
 
 def _without_values(text: str, _name: str) -> str:
-    """Mask a file in which every value is a secret. The names of its settings stay."""
+    """Mask a file in which every value is a secret. The names of its settings stay, and it still parses."""
     if certificates := _CERTIFICATE.findall(text):
         return "".join(f"{it}\n" for it in certificates)
     lines = (
         re.match(r"\s*(?:export )?[\w.-]{1,40}\s*=(?=\s*[^=\s])", it) for it in text.splitlines()
     )
-    return "".join(f"{it[0] if it else ''}{MASK}\n" for it in lines)
+    return "".join(f"{it[0] if it else '# '}{MASK}\n" for it in lines)
 
 
 def _without(line: str, name: str, secret: str) -> str:

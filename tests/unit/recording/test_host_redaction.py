@@ -73,7 +73,7 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
     key = "-----BEGIN {0}-----\nabcd\nefgh\n-----END {0}-----\n".format("PRIVATE KEY")
 
     assert b"abcd" not in redacted(key.encode())[0]
-    assert redacted(b"sunshine\n", path="/run/secrets/db_password") == [b"<secret>\n"]
+    assert redacted(b"sunshine\n", path="/run/secrets/db_password") == [b"# <secret>\n"]
 
 
 @pytest.mark.parametrize(
