@@ -1,10 +1,14 @@
 """Edits each text in the JSON values of a machine's recording, also inside JSON documents. No I/O."""
 
 import json
+import zlib
 from collections.abc import Callable
 from typing import Any, NamedTuple, cast
 
 from engine.host.recording import StoredAnswer
+
+MAX_UNPACKED_BYTES = 4 << 20
+_GZIP_MAGIC, _GZIP = b"\x1f\x8b", 16 + zlib.MAX_WBITS
 
 
 class TextEditor(NamedTuple):
@@ -30,7 +34,7 @@ class TextEditor(NamedTuple):
                 named = cast("dict[str, object]", fields).items()
                 return {"class": [kind, {key: self.value(it, key) for key, it in named}]}
             case {"bytes": str(content)}:
-                return {"bytes": (self.content or self.text)(content, name)}
+                return {"bytes": self._bytes(content, name)}
             case {"tuple": [str(key), str(it)]} if not key.startswith("-"):
                 return {"tuple": self._pair(key, it)}
             case {"dict": list(pairs)}:
@@ -69,6 +73,20 @@ class TextEditor(NamedTuple):
                 return found if (edited := self.text(str(found), name)) == str(found) else edited
             case _:
                 return found
+
+    def _bytes(self, content: str, name: str) -> str:
+        """Edit bytes. A compressed page is stored without compression, so that a person can read it."""
+        edit, packed = self.content or self.text, content.encode(errors="surrogateescape")
+        if not packed.startswith(_GZIP_MAGIC):
+            return edit(content, name)
+        reader, writer = zlib.decompressobj(_GZIP), zlib.compressobj(0, wbits=_GZIP)
+        try:
+            text = reader.decompress(packed, MAX_UNPACKED_BYTES).decode(errors="surrogateescape")
+        except zlib.error:
+            return (_GZIP_MAGIC + bytes(16)).decode(errors="surrogateescape")  # It stays invalid.
+        stored = writer.compress(edit(text, name).encode(errors="surrogateescape"))
+        stored += writer.flush(zlib.Z_FINISH if reader.eof else zlib.Z_SYNC_FLUSH)
+        return stored.decode(errors="surrogateescape")
 
     def _items(self, items: Any) -> list[Any]:  # noqa: ANN401 - A JSON list.
         return self.words(items) if all(isinstance(it, str) for it in items) else list(items)

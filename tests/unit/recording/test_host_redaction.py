@@ -1,5 +1,6 @@
 """A recording of a machine has no recognised secret, and its files still parse."""
 
+import gzip
 import json
 
 import pytest
@@ -154,3 +155,10 @@ def test_a_visitor_has_the_same_stand_in_in_a_log_and_in_the_socket_tables():
         "0100000B:A001",
         (11, 0, 0, 1),
     )
+
+
+def test_a_compressed_page_is_masked_and_stays_valid():
+    (page,) = redacted(gzip.compress(b"<p>Write to reader@example.org</p>"))
+
+    assert gzip.decompress(page) == b"<p>Write to user@example.org</p>"
+    assert b"Write to" in page
