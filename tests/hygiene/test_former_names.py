@@ -142,7 +142,7 @@ def test_former_names_are_never_names_of_today() -> None:
     for former, name in MOVED.items():
         path = ROOT.joinpath(*former.split("."))
         assert not path.with_suffix(".py").exists(), former
-        assert not path.is_dir() or name.startswith(former), former
+        assert not any(path.rglob("*.py")) or name.startswith(former), former
 
 
 def test_a_program_runs_under_its_former_name() -> None:
