@@ -58,7 +58,7 @@ def to_json(value: Any) -> Any:  # noqa: ANN401 - Any plain data.
     Raises:
         TypeError: The value is no plain data.
     """
-    kind = cast(type, type(value))
+    kind: type = type(cast(object, value))
     if value is None or kind in (bool, int, str) or (kind is float and math.isfinite(value)):
         return value
     if kind is list:

@@ -82,7 +82,8 @@ def primary_address(conninfo: str) -> tuple[str, str, str]:
 
 def without_password(row: list[Any]) -> list[Any]:
     """Return a row of ``RECEIVER`` whose connection string has only the host, the port and the user."""
-    options = dict(zip(("host", "port", "user"), primary_address(row[0]), strict=True))
+    host, port, user = primary_address(row[0])
+    options = {"host": host, "port": port, "user": user}
     return [row[0] and f"postgres://?{urlencode(options)}", *row[1:]]
 
 
