@@ -24,6 +24,7 @@ from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.priority import lower_thread_priority
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.host.readings import strand
+from engine.host.waits import time_limit_s
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
 
@@ -249,7 +250,7 @@ class CheckScheduler:
 
         run = asyncio.ensure_future(prepare_and_collect())
         try:
-            if not (await asyncio.wait([run], timeout=collector.timeout_s))[0]:
+            if not (await asyncio.wait([run], timeout=time_limit_s(collector.timeout_s)))[0]:
                 reason = f"no result within {collector.timeout_s:g} s"
                 self._builder.record_failure(collector, reason)
                 self._publish()

@@ -14,6 +14,11 @@ REPLAY_WAIT_S = 60.0
 T = TypeVar("T")
 
 
+def time_limit_s(timeout_s: float) -> float:
+    """Return a limit for work in a thread. A slow machine must not change the result of a replay."""
+    return timeout_s if current_host().is_this_machine else max(timeout_s, REPLAY_WAIT_S)
+
+
 def is_set_within(event: threading.Event, timeout_s: float) -> bool:
     """Wait for ``event``, and return whether it was set in time."""
     with suppress(OSError):
