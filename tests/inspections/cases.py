@@ -43,7 +43,7 @@ def _replayed(content):
         Path(file.name).write_bytes(content)
         replay = replay_inspection(read_inspection(Path(file.name)))
     return {
-        "outline": outline(replay.inspection),
+        "outline": [it.replace(" /home/", " ~") for it in outline(replay.inspection)],
         "gaps": replay.gaps,
         "differences": replay.differences,
     }
