@@ -211,12 +211,6 @@ def is_accessible(path: AnyPath, mode: int) -> bool:
     return os.access(path, mode)
 
 
-@reading("file.attribute")
-def attribute(path: AnyPath, name: str, *, follow: bool = True) -> bytes:
-    """Return an extended attribute, or raise the error of ``os.getxattr``."""
-    return os.getxattr(path, name, follow_symlinks=follow)
-
-
 @reading("file.system")
 def filesystem_status(path: AnyPath) -> os.statvfs_result:
     """Return the result of ``os.statvfs``, or raise its error."""

@@ -18,12 +18,6 @@ def is_root() -> bool:
     return own_uid() == 0
 
 
-@reading("own.groups")
-def own_gids() -> list[int]:
-    """Return the effective group of the observing process, followed by its other groups."""
-    return [os.getegid(), *os.getgroups()]
-
-
 @reading("own.pid")
 def own_pid() -> int:
     """Return the id of the observing process."""
@@ -34,12 +28,6 @@ def own_pid() -> int:
 def own_variable(name: str, default: str = "") -> str:
     """Return an environment variable of the observing process."""
     return os.environ.get(name, default)
-
-
-@reading("own.directory")
-def own_directory() -> str:
-    """Return the working directory of the observing process."""
-    return os.getcwd()
 
 
 @reading("account.home")
