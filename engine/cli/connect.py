@@ -268,8 +268,8 @@ def _configured_sites(file: Path) -> "Sequence[SiteConfig]":
 
 def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":
     """Return the watched namespaces of the settings file, or those that a new file would have."""
-    from engine.config.discovery.settings_text import namespaces_to_watch
     from engine.config.loader import read_settings
+    from engine.integrations.kubernetes.scope_tables import namespaces_to_watch
 
     if not args.file.exists():
         return namespaces_to_watch(found.services, args.namespace)

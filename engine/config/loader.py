@@ -37,17 +37,13 @@ from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import SignalKind
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.namespace_settings import (
-    KubernetesConfig,
-    watched_namespaces,
-    workload_path,
-)
+from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
 from engine.notify.settings import NotifyConfig
 from engine.platforms.command_safety import objection_to
 from engine.platforms.custom_parameters import ParameterizedBinding
+from engine.platforms.workload_watch import WorkloadScope, workload_key
 from engine.recording.settings import RecordingConfig
 from engine.remediation.resources.bindings import (
     Binding,
@@ -356,6 +352,11 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Which services of this machine are added and removed automatically. Without this section, none are."""
     known_problems: tuple[KnownProblemsConfig, ...] = ()
     """What was already broken at each run of ``connect``."""
+
+    @property
+    def workload_scopes(self) -> tuple[WorkloadScope, ...]:
+        """The tables of all platforms whose new workloads are monitored automatically."""
+        return self.kubernetes
 
     @property
     def probe_host(self) -> str:
@@ -670,7 +671,7 @@ def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
         )
         for spec in manifest.service
     )
-    watch = watched_namespaces(settings.kubernetes)
+    watch = tuple(it for scope in settings.workload_scopes for it in scope.watched)
     watch += (settings.discovery.watch,) if settings.discovery else ()
     return msgspec.structs.replace(manifest, service=services, watch=watch)
 
@@ -680,31 +681,30 @@ def _watched_workloads(settings: EngineSettings) -> dict[str, str]:
     config = settings.discovery or DiscoveryConfig(tools=())
     on_host = {name: config.workload_of(it) for name, it in settings.resources.items()}
     return {name: it for name, it in on_host.items() if it} | {
-        name: workload_path(binding)
+        name: key[1]
         for name, binding in settings.resources.items()
-        if isinstance(binding, Kubernetes) and any(it.covers(binding) for it in settings.kubernetes)
+        if (key := workload_key(binding))
+        and any(it.covers(binding) for it in settings.workload_scopes)
     }
 
 
 def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> EngineSettings:
     """Return ``settings`` with resources for the discovered workloads, and none for deleted ones.
 
-    A discovered workload gets a resource only if ``[[kubernetes]]`` covers it, in the same cluster
+    A discovered workload gets a resource only if the settings cover it, in the same cluster
     as when it was discovered.
     """
-    if not (settings.kubernetes or settings.discovery) or not fleet.watch:
+    if not (settings.workload_scopes or settings.discovery) or not fleet.watch:
         return settings
     gone = _watched_workloads(settings).keys() - {it.name for it in fleet.service}
     resources = {name: it for name, it in settings.resources.items() if name not in gone}
     for spec in fleet.service:
         if not spec.workload or spec.place or spec.name in resources:
             continue
-        namespace, _, rest = spec.workload.partition("/")
-        for config in (it for it in settings.kubernetes if namespace in it.namespaces):
-            with suppress(ValueError):
-                binding = config.binding(namespace, *rest.split("/", 1))
-                if binding_digest(binding) == spec.bound:
-                    resources[spec.name] = binding
+        for scope in settings.workload_scopes:
+            binding = scope.binding_at(spec.workload)
+            if binding is not None and binding_digest(binding) == spec.bound:
+                resources[spec.name] = binding
     health = {name: url for name, url in settings.health.items() if name not in gone}
     log = tuple(it for it in settings.log if it.service not in gone)
     settings = msgspec.structs.replace(settings, resources=resources, health=health, log=log)

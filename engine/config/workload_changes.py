@@ -24,9 +24,8 @@ from engine.core.types import (
     WorkloadLink,
     WorkloadsChanged,
 )
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.candidates import Candidate
-from engine.integrations.kubernetes.namespace_settings import workload_path
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.workload_watch import Candidate, WorkloadKey, workload_key
 
 __all__ = ["WorkloadDifferences", "WorkloadKey", "key_of", "reports_for"]
 
@@ -37,14 +36,12 @@ REMOVE_AFTER_S = 30.0
 MAX_DISCOVERED_FLEET_BYTES = MAX_FLEET_BYTES - 4_096
 """Discovery stops short of the manifest's size limit, which leaves room for operators' edits."""
 MAX_AT_ONCE = MAX_REPORTS * MAX_ITEMS
-WorkloadKey = tuple[str, str]
-"""A workload's context, and its namespace, kind and name."""
 _Change = AddedWorkload | RemovedWorkload
 
 
-def key_of(binding: Kubernetes) -> WorkloadKey:
-    """Return what identifies the workload of ``binding``."""
-    return binding.context, workload_path(binding)
+def key_of(binding: OrchestratorBinding) -> WorkloadKey | None:
+    """Return what identifies the workload of ``binding``, or None outside a cluster."""
+    return binding.workload_key
 
 
 class WorkloadDifferences:
@@ -60,7 +57,7 @@ class WorkloadDifferences:
         settings: EngineSettings,
         fleet: Manifest,
         found: Mapping[WorkloadKey, Candidate],
-        is_visible: Callable[[Kubernetes], bool],
+        is_visible: Callable[[OrchestratorBinding], bool],
         now_s: float,
     ) -> list[WorkloadsChanged]:
         """Return the reports to submit now.
@@ -116,11 +113,11 @@ def _removals(
     settings: EngineSettings,
     fleet: Manifest,
     found: Mapping[WorkloadKey, Candidate],
-    is_visible: Callable[[Kubernetes], bool],
+    is_visible: Callable[[OrchestratorBinding], bool],
 ) -> Iterator[RemovedWorkload]:
     """Yield the services whose workload is gone. Selectors do not apply to a listed service."""
     bindings = with_discovered_workloads(settings, fleet).resources
-    listed = {key_of(it) for it in settings.resources.values() if isinstance(it, Kubernetes)}
+    listed = set(map(workload_key, settings.resources.values()))
     probed = settings.promise.service if settings.promise is not None else ""
     for spec in fleet.service:
         if not spec.workload or spec.place or spec.is_on_host or spec.name == probed:
@@ -129,11 +126,10 @@ def _removals(
         if binding is None:
             # The settings now name another cluster, or have lost the service's own resource.
             yield RemovedWorkload(spec.name, spec.bound)
-        elif isinstance(binding, Kubernetes):
-            there = found.get(key_of(binding))
+        elif isinstance(binding, OrchestratorBinding) and (key := key_of(binding)):
+            there = found.get(key)
             is_wanted = there is not None and (
-                spec.name in settings.resources
-                or (there.is_selected and key_of(binding) not in listed)
+                spec.name in settings.resources or (there.is_selected and key not in listed)
             )
             if not is_wanted and is_visible(binding):
                 yield RemovedWorkload(spec.name, spec.bound)
@@ -144,24 +140,24 @@ def _additions(
 ) -> Iterator[AddedWorkload]:
     """Yield the workloads that no service monitors. A listed one keeps its name and its settings."""
     bindings = with_discovered_workloads(settings, fleet).resources
-    named = {key_of(it): name for name, it in bindings.items() if isinstance(it, Kubernetes)}
-    listed = {key_of(it): n for n, it in settings.resources.items() if isinstance(it, Kubernetes)}
+    named = set(map(workload_key, bindings.values()))
+    listed = {workload_key(it): name for name, it in settings.resources.items()}
     taken = {*names_in_use(fleet), *map(name_key, settings.resources)}
     for key, it in sorted(found.items()):
         if key in named or len(key[1]) > MAX_TEXT or not (it.is_selected or key in listed):
             continue
-        name = listed.get(key) or next(n for n in _names(it.binding) if name_key(n) not in taken)
+        name = listed.get(key) or next(n for n in _names(key) if name_key(n) not in taken)
         taken.add(name_key(name))
         bound = binding_digest(settings.resources.get(name, it.binding))
         yield AddedWorkload(ServiceName(name), key[1], bound, it.watch, it.kind, it.stateful)
 
 
-def _names(binding: Kubernetes) -> Iterator[str]:
+def _names(key: WorkloadKey) -> Iterator[str]:
     """Yield service names for a workload, in order of preference."""
-    name = binding.deployment
+    namespace, _, name = key[1].split("/", 2)
     yield internal_name(name)
-    yield internal_name(f"{name}-{binding.namespace}")
-    digest = hashlib.sha256(repr(key_of(binding)).encode()).hexdigest()
+    yield internal_name(f"{name}-{namespace}")
+    digest = hashlib.sha256(repr(key).encode()).hexdigest()
     for digits in range(6, 24):
         yield internal_name(f"{name[:40]}-{digest[:digits]}")
 

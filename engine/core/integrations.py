@@ -48,6 +48,8 @@ class Integration(NamedTuple):
     """A regular expression for the names of its executables and processes."""
     ports: tuple[int, ...] = ()
     """The ports that are registered for its own protocol."""
+    pools: str = ""
+    """For a connection pooler, the integration whose protocol it speaks."""
 
 
 @cache

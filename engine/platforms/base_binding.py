@@ -116,6 +116,11 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         return ""
 
     @property
+    def workload_key(self) -> tuple[str, str] | None:
+        """The service's cluster and its ``NAMESPACE/KIND/NAME`` there, or None outside a cluster."""
+        return None
+
+    @property
     def cluster_command(self) -> tuple[str, ...]:
         """The cluster's tool with the options for the service's namespace, or nothing outside a cluster."""
         return ()

@@ -1,4 +1,4 @@
-"""The checks for transaction ids and generated keys that run out. No I/O."""
+"""The check for generated keys that run out. No I/O."""
 
 from collections.abc import Sequence
 
@@ -13,24 +13,10 @@ from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSever
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 from engine.core.types import FaultKind
 
-MAX_AGE = 2**31 - 1
-WARNING_AGE = 1_500_000_000
-CRITICAL_AGE = MAX_AGE - 12_000_000
-"""PostgreSQL stops writing 3 million ids before the limit (1 million before version 14)."""
 WARNING_SHARE = 0.8
 CRITICAL_SHARE_LEFT = 1e-6
 """About 2,000 values of a 32-bit key."""
 
-WRAPAROUND = Check(
-    id="postgres.wraparound",
-    title="PostgreSQL is running out of transaction ids",
-    why="PostgreSQL stops accepting writes until the database has been vacuumed.",
-    condition="The finding is a warning if the oldest transaction id or multixact id in a database "
-    "reaches an age of 1.5 billion. The finding is critical if only 12 million ids are "
-    "left before wraparound.",
-    unit="transactions",
-    fault=FaultKind.USED_UP,
-)
 KEYS = Check(
     id="database.keys",
     title="A sequence or an auto-increment column is running out of values",
@@ -53,26 +39,6 @@ class KeyRange(msgspec.Struct, frozen=True):
     last: int
     maximum: int
     database: str = ""
-
-
-def wraparound_findings(store: Store, database: str, age: int) -> list[CheckFinding]:
-    """Return a finding if the ``age`` of the oldest transaction id in ``database`` is close to wraparound."""
-    if age < WARNING_AGE:
-        return []
-    return [
-        store.finding(
-            WRAPAROUND,
-            FindingSeverity.CRITICAL if age >= CRITICAL_AGE else FindingSeverity.WARNING,
-            f"The database {database} of {store.service} has {max(0, MAX_AGE - age):,} transaction "
-            "ids left before wraparound. It needs a vacuum.",
-            about=CheckedObject("database", database),
-            command=store.sql(
-                "SELECT datname, age(datfrozenxid), mxid_age(datminmxid) FROM pg_database"
-            ),
-            value=age,
-            limit=MAX_AGE,
-        )
-    ]
 
 
 def key_findings(store: Store, keys: Sequence[KeyRange]) -> list[CheckFinding]:

@@ -55,8 +55,6 @@ class StoreProfile:
     type: ClassVar[StoreType]
     is_sql: ClassVar[bool] = False
     """Whether it has a schema, and sessions that a fix can end."""
-    pooler_of: ClassVar[StoreType | None] = None
-    """The database whose connections it pools."""
     api_hint: ClassVar[str] = ""
     """If the checks read a separate API, the text that follows the service's name when that is off."""
     api_remedy: ClassVar[str] = ""
@@ -78,6 +76,12 @@ class StoreProfile:
     """The program whose arguments the statements for accounts are, if they are no client's input."""
     signal_note: ClassVar[str] = ""
     """What else the user agrees to with the right to end sessions."""
+
+    @property
+    def pooler_of(self) -> StoreType | None:
+        """The database whose connections it pools."""
+        pooled = integrations()[self.type].pools
+        return StoreType(pooled) if pooled else None
 
     @property
     def default_port(self) -> int:

@@ -1,6 +1,6 @@
-"""The checks of replication, replication slots and WAL archiving. No I/O."""
+"""The checks of replication. No I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -12,13 +12,13 @@ from engine.checks.datastores.advice import (
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
+from engine.core.integrations import ExtensionPoint
 from engine.core.types import FaultKind
 
 SETTLE_MS = 60_000
 """How long a replication problem must last. A restart of the other server takes less."""
 MAX_LAG_MS = 300_000
-SLOT_BYTES = 1 << 30
 COMMIT_WAIT_MS = 10_000
 
 REPLICATION = Check(
@@ -33,26 +33,6 @@ REPLICATION = Check(
     unit="milliseconds",
     permission=permission_for(StoreReading.REPLICATION),
     fault=FaultKind.HANG,
-)
-SLOT = Check(
-    id="postgres.replication_slot",
-    title="An unused replication slot retains WAL",
-    why="PostgreSQL keeps all WAL for the slot until the disk is full.",
-    condition="The finding is informational if a replication slot is inactive. The finding is a "
-    "warning if an inactive slot has retained at least 1 GiB of WAL for 1 minute.",
-    unit="bytes",
-    permission="the PostgreSQL role pg_monitor",
-    fault=FaultKind.LEAK,
-)
-ARCHIVING = Check(
-    id="postgres.archiving",
-    title="WAL archiving fails",
-    why="Point-in-time recovery misses recent writes, and WAL accumulates until the disk is full.",
-    condition="The finding is a warning if PostgreSQL has been failing to archive a WAL file for 1 "
-    "minute.",
-    unit="failures",
-    permission="the PostgreSQL role pg_monitor",
-    fault=FaultKind.FAILED,
 )
 PRIMARY_LOST = Check(
     id="postgres.primary_lost",
@@ -90,6 +70,10 @@ class ReplicationState(msgspec.Struct, frozen=True):
     archive_failures: int = 0
 
 
+RETENTION = ExtensionPoint[Callable[[Store, ReplicationState], list[CheckFinding]]]("retention")
+"""The findings about the logs that one kind of store retains for its replicas and archives."""
+
+
 def replication_findings(store: Store, state: ReplicationState) -> list[CheckFinding]:
     """Return findings for replication, slot and archiving problems. The caller delays them by ``SETTLE_MS``."""
     findings = [
@@ -109,30 +93,8 @@ def replication_findings(store: Store, state: ReplicationState) -> list[CheckFin
         for it in state.links
         if it.stopped or it.lag_ms >= MAX_LAG_MS
     ][:MAX_FINDINGS_PER_CHECK]
-    findings += [
-        store.finding(
-            SLOT,
-            FindingSeverity.WARNING if retained >= SLOT_BYTES else FindingSeverity.INFO,
-            f"The replication slot {name} of {store.service} is inactive and retains "
-            f"{size(retained)} of WAL.",
-            about=CheckedObject("slot", name),
-            command=store.sql("SELECT * FROM pg_replication_slots"),
-            value=retained,
-            limit=SLOT_BYTES,
-        )
-        for name, retained in state.inactive_slots[:MAX_FINDINGS_PER_CHECK]
-    ]
-    if state.unarchived:
-        findings.append(
-            store.finding(
-                ARCHIVING,
-                FindingSeverity.WARNING,
-                f"{store.service} cannot archive the WAL file {state.unarchived}.",
-                command=store.sql("SELECT * FROM pg_stat_archiver"),
-                value=state.archive_failures,
-            )
-        )
-    return findings
+    retention = RETENTION.of(store.type)
+    return findings + (retention(store, state) if retention else [])
 
 
 def stalled_commit_findings(store: Store, sessions: Sequence[Session]) -> list[CheckFinding]:

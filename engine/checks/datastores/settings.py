@@ -5,17 +5,15 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.core.integrations import integrations
+from engine.core.integrations import integrations, integrations_with
 
 
 class StoreType(StrEnum):
-    """A supported data store, by the name of its integration. MariaDB counts as MySQL, and Valkey as Redis."""
+    """A supported data store: each integration with a ``store.py``. A fork counts as its original."""
 
-    POSTGRES = "postgres"
-    MYSQL = "mysql"
-    REDIS = "redis"
-    RABBITMQ = "rabbitmq"
-    PGBOUNCER = "pgbouncer"
+    _ignore_ = "name_of_store"
+    for name_of_store in integrations_with("store"):
+        vars()[name_of_store.upper()] = name_of_store
 
 
 PRODUCT_NAMES = {it: integrations()[it].title for it in StoreType}
@@ -50,7 +48,7 @@ class DatastoreConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_
     @property
     def may_be_pooler(self) -> bool:
         """Whether a pooler's console is meant. An address alone leads through a pooler to its database."""
-        return self.type is StoreType.PGBOUNCER or not (self.type or self.address)
+        return bool(integrations()[self.type].pools) if self.type else not self.address
 
     def __post_init__(self) -> None:
         if self.password_file and self.password_env:

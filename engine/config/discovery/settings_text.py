@@ -1,6 +1,5 @@
 """Generation and editing of the settings file that ``connect`` writes. No I/O."""
 
-import re
 from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 
 import msgspec
@@ -8,18 +7,13 @@ import tomlkit
 from tomlkit.items import Table
 
 from engine._compat.settings import standard_names
-from engine.config.discovery.capabilities import binding_of, supported_actions
+from engine.config.discovery.capabilities import supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.namespace_settings import (
-    MAX_NAMESPACES,
-    KubernetesConfig,
-)
 from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -28,11 +22,11 @@ from engine.platforms.discovered import (
     kind_of,
     service_kind,
 )
+from engine.platforms.workload_watch import SCOPE_TABLES
 
 __all__ = [
     "free_ports",
     "is_last_requested_mode",
-    "namespaces_to_watch",
     "new_settings_text",
     "node_settings_text",
     "probe_table_text",
@@ -66,7 +60,6 @@ _RELEASED_MODES = {
     "auto": "it repairs alone",
 }
 """The descriptions that older releases wrote. Existing files record their mode in these words."""
-_NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _RISKS = ("low", "medium", "high")
 FIRST_PORT = 4_318
 """The default OTLP/HTTP port."""
@@ -107,35 +100,8 @@ def new_settings_text(
         parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
     if metrics.label:
         parts.append(prometheus_table_text(metrics))
-    parts += map(_kubernetes, namespaces_to_watch(services, namespaces))
+    parts += (it for write in SCOPE_TABLES.all.values() for it in write(services, namespaces))
     return "\n\n".join([*parts, services_text(services, calls)])
-
-
-def namespaces_to_watch(
-    services: Iterable[DiscoveredService], more: Sequence[str] = ()
-) -> list[KubernetesConfig]:
-    """Return the ``[[kubernetes]]`` settings for the namespaces of ``services``, and for ``more``."""
-    found: dict[str, dict[str, None]] = {}
-    for it in services:
-        if isinstance(binding := binding_of(it.resource) if it.resource else None, Kubernetes):
-            found.setdefault(binding.context, {})[binding.namespace] = None
-    asked = [it for it in more if _NAMESPACE.fullmatch(it)]
-    return [
-        KubernetesConfig(context, tuple(dict.fromkeys([*names, *asked]))[:MAX_NAMESPACES])
-        for context, names in found.items()
-    ]
-
-
-def _kubernetes(config: KubernetesConfig) -> str:
-    return (
-        "[[kubernetes]]          # new workloads in these namespaces are monitored, and deleted "
-        "ones are dropped\n"
-        f"context = {toml(config.context)}\n"
-        f"namespaces = {toml(config.namespaces)}\n"
-        'exclude = []            # label selectors, such as "tier=test"\n'
-        'mode = "observe"        # fixes for a new workload are only reported; "policy" applies '
-        "[automation]"
-    )
 
 
 def node_settings_text(

@@ -69,6 +69,11 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         return self.namespace
 
     @property
+    def workload_key(self) -> tuple[str, str]:
+        """The context, and the workload's namespace, kind and name."""
+        return self.context, f"{self.namespace}/{self.kind}/{self.deployment}"
+
+    @property
     def cluster_command(self) -> tuple[str, ...]:
         """The ``kubectl`` command for this cluster and namespace."""
         return self.kubectl

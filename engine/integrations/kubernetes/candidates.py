@@ -1,16 +1,16 @@
 """The workloads of a watched namespace that can become services. No I/O."""
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
 from engine.integrations.kubernetes.argo_rollouts import with_referenced_templates
-from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.objects import pod_template
 from engine.integrations.kubernetes.inventory import is_user_workload
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.platforms.discovered import kind_of
+from engine.platforms.workload_watch import Candidate
 
 __all__ = ["PLURALS", "Candidate", "candidates_in"]
 
@@ -24,18 +24,6 @@ PLURALS = {
     "Job": "jobs",
 }
 """The API's name for each kind of workload."""
-
-
-class Candidate(NamedTuple):
-    """A workload that exists in a watched namespace."""
-
-    binding: Kubernetes
-    is_selected: bool
-    """Whether the settings ask for the workload to be monitored."""
-    watch: str
-    """The hash of those settings."""
-    kind: str = "http"
-    stateful: bool = False
 
 
 def candidates_in(listed: str, config: KubernetesConfig, namespace: str) -> Iterator[Candidate]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
@@ -24,6 +24,8 @@ Patterns = Annotated[
 
 class KubernetesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Kubernetes namespaces whose new workloads are monitored and whose deleted ones are dropped."""
+
+    platform: ClassVar[str] = "kubernetes"
 
     context: str
     """The name shown by ``kubectl config get-contexts``. Empty when running inside the cluster."""
@@ -55,6 +57,21 @@ class KubernetesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """A hash of the cluster and the selectors, by which the ledger pins these settings."""
         pinned = (self.context, self.include, self.exclude, self.exclude_names)
         return digest_of("kubernetes", encode(pinned)).hex()[:16]
+
+    @property
+    def watched(self) -> tuple[WatchedNamespace, ...]:
+        """The entries of the fleet manifest for these namespaces."""
+        is_automatic = self.mode == "policy"
+        return tuple(WatchedNamespace(it, self.digest, is_automatic) for it in self.namespaces)
+
+    def binding_at(self, workload: str) -> Kubernetes | None:
+        """Return the resource settings for a workload's path, or None if it is in another namespace."""
+        namespace, _, rest = workload.partition("/")
+        try:
+            binding = self.binding(namespace, *rest.split("/", 1))
+        except ValueError:
+            return None
+        return binding if self.covers(binding) else None
 
     def binding(self, namespace: str, kind: str = "Deployment", name: str = "any") -> Kubernetes:
         """Return the resource settings of a workload in this cluster.
@@ -88,13 +105,9 @@ class KubernetesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def watched_namespaces(configs: Iterable[KubernetesConfig]) -> tuple[WatchedNamespace, ...]:
     """Return the entries of the fleet manifest for the ``[[kubernetes]]`` settings."""
-    return tuple(
-        WatchedNamespace(namespace, it.digest, it.mode == "policy")
-        for it in configs
-        for namespace in it.namespaces
-    )
+    return tuple(it for config in configs for it in config.watched)
 
 
 def workload_path(binding: Kubernetes) -> str:
     """Return a workload's namespace, kind and name, such as ``shop/Deployment/orders``."""
-    return f"{binding.namespace}/{binding.kind}/{binding.deployment}"
+    return binding.workload_key[1]

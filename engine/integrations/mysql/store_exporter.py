@@ -9,7 +9,7 @@ class MysqlChecks(SqlChecks):
     """The checks of MySQL and MariaDB."""
 
     name = "mysqld_exporter"
-    type = StoreType.MYSQL
+    type = StoreType("mysql")
     client = "mysql"
     anchors = ("mysql_up",)
     checks = SQL_CHECKS

@@ -2,4 +2,6 @@
 
 from engine.core.integrations import Integration, Role
 
-INTEGRATION = Integration(title="PgBouncer", role=Role.STORE, programs=r"pgbouncer", ports=(6432,))
+INTEGRATION = Integration(
+    title="PgBouncer", role=Role.STORE, programs=r"pgbouncer", ports=(6432,), pools="postgres"
+)

@@ -20,9 +20,8 @@ from engine.integrations.pgbouncer.read.collector import (
 class PgbouncerDriver(StoreDriver):
     """PgBouncer. Its users are in its configuration files, so no account is created."""
 
-    type = StoreType.PGBOUNCER
+    type = StoreType("pgbouncer")
     negotiates_tls = True
-    pooler_of = StoreType.POSTGRES
     access_hint = "a user in PgBouncer's stats_users"
     identifies_owner = True
 

@@ -1,6 +1,6 @@
-"""The checks that only PostgreSQL has. General code uses them too, and so defines them. No I/O."""
+"""The checks that only PostgreSQL has. No I/O."""
 
-from engine.checks.datastores.counters import WRAPAROUND
-from engine.checks.datastores.replication import ARCHIVING, PRIMARY_LOST, SLOT
+from engine.checks.datastores.replication import PRIMARY_LOST
+from engine.integrations.postgres.retention import ARCHIVING, SLOT, WRAPAROUND
 
 CHECKS = (PRIMARY_LOST, SLOT, ARCHIVING, WRAPAROUND)

@@ -1,8 +1,11 @@
 """The checks that postgres_exporter feeds. No I/O."""
 
-from engine.checks.datastores import counters, replication, sessions
+from engine.checks.datastores import sessions
 from engine.checks.datastores.settings import StoreType
-from engine.telemetry.promql.exporters.base import formula
+from engine.checks.datastores.store import Store
+from engine.checks.model import CheckFinding
+from engine.integrations.postgres import retention
+from engine.telemetry.promql.exporters.base import ObjectReading, formula
 from engine.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
 
 
@@ -10,10 +13,10 @@ class PostgresChecks(SqlChecks):
     """The checks of PostgreSQL."""
 
     name = "postgres_exporter"
-    type = StoreType.POSTGRES
+    type = StoreType("postgres")
     client = "psql"
     anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
-    checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, replication.SLOT, counters.WRAPAROUND)
+    checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, retention.SLOT, retention.WRAPAROUND)
     session_metric = "pg_stat_activity_count"
     further_labels = ("application_name", "usename", "datname")
     connection_metrics = ("pg_stat_database_numbackends", "pg_stat_activity_count")
@@ -47,8 +50,12 @@ class PostgresChecks(SqlChecks):
             "idle_s": nonzero(self._last(by, age, where='state=~"idle in transaction.*"')),
             "open_s": self._last(by, age),
             "slot": formula("topk by {} (1, {})", by, unused),
-            "age": formula("topk by {} (1, {} >= {})", by, oldest, str(counters.WARNING_AGE)),
+            "age": formula("topk by {} (1, {} >= {})", by, oldest, str(retention.WARNING_AGE)),
         }
+
+    def _own_findings(self, store: Store, reading: ObjectReading) -> list[CheckFinding]:
+        database, age = reading.labels.get("datname", ""), int(reading.values.get("age", 0))
+        return retention.wraparound_findings(store, database, age)
 
 
 STORE_EXPORTER = PostgresChecks

@@ -24,7 +24,7 @@ class RedisChecks(StoreChecks):
     """The checks of Redis and Valkey."""
 
     name = "redis_exporter"
-    type = StoreType.REDIS
+    type = StoreType("redis")
     client = "redis-cli"
     anchors = ("redis_up",)
     checks = (

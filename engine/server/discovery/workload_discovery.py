@@ -1,4 +1,4 @@
-"""The actuator's task that keeps the fleet in step with the host and the watched Kubernetes namespaces."""
+"""The actuator's task that keeps the fleet in step with the host and the watched namespaces."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -10,21 +10,16 @@ import structlog
 from msgspec.structs import replace
 
 from engine.config.loader import EngineSettings, with_bindings
-from engine.config.workload_changes import WorkloadDifferences, WorkloadKey, key_of
+from engine.config.workload_changes import WorkloadDifferences
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.installation import COMMAND
 from engine.core.process.scheduler import current_scheduler
 from engine.core.types import Operation, WorkloadsChanged
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.candidates import PLURALS, Candidate, candidates_in
-from engine.integrations.kubernetes.namespace_settings import (
-    KubernetesConfig,
-)
-from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.workload_watch import WORKLOAD_SOURCES, WorkloadSource
 
 if TYPE_CHECKING:
-    from engine.integrations.kubernetes.watch.namespace import NamespaceCache
     from engine.server.checks.machine_monitor import MachineMonitor
     from engine.server.discovery.host_watch import HostWatch
 
@@ -33,42 +28,10 @@ __all__ = ["WorkloadDiscovery"]
 COMPARE_INTERVAL_S, IDLE_COMPARE_INTERVAL_S = 3.0, 10.0
 RESUBMIT_S = 15.0
 """How long a report may take to change the fleet before the next one is submitted."""
-MAX_LIST_AGE_S = 20.0
-"""Interval of the lists of a kind of workload that the account may not watch."""
 
 Submit = Callable[[Sequence[Operation]], Awaitable[int]]
 
 log = structlog.get_logger()
-
-
-class _Namespace:
-    """The workloads of one watched namespace, parsed again only when they change."""
-
-    def __init__(self, config: KubernetesConfig, name: str, cache: "NamespaceCache") -> None:
-        self.found: dict[WorkloadKey, Candidate] = {}
-        self.visible: list[str] = []
-        """The kinds whose list in ``found`` is complete and current."""
-        self._config, self._name, self.cache = config, name, cache
-        self._parsed: object = None
-
-    async def update(self) -> None:
-        await self.cache.wait_until_read(PLURALS.values(), MAX_LIST_AGE_S)
-        watched = [self.cache.collections[it] for it in PLURALS.values()]
-        state = [(it.changes, it.error) for it in watched]
-        if state == self._parsed:
-            return
-        self._parsed = state
-        self.visible = [it.resource.plural for it in watched if not it.error]
-        try:
-            found = candidates_in(self.cache.text(self.visible), self._config, self._name)
-            self.found = {key_of(it.binding): it for it in found}
-        except PARSE_ERRORS as error:
-            self.found, self.visible = {}, []
-            log.warning("workloads_unread", namespace=self._name, why=describe_parse_error(error))
-
-
-_Namespaces = dict[tuple[str, str], _Namespace]
-"""The watched namespaces by context and name."""
 
 
 class WorkloadDiscovery:
@@ -88,7 +51,7 @@ class WorkloadDiscovery:
         self, settings: EngineSettings | None, fleet: Manifest, submit: Submit
     ) -> AsyncGenerator[None]:
         """Compare ``fleet`` with the host and the namespaces in ``settings`` while the context is open."""
-        if settings is None or not (settings.kubernetes or settings.discovery):
+        if settings is None or not (settings.workload_scopes or settings.discovery):
             yield
             return
         wanted = with_bindings(fleet, settings).watch
@@ -98,42 +61,37 @@ class WorkloadDiscovery:
             yield
             return
         with ExitStack() as stack:
-            namespaces: _Namespaces = {}
-            for config in settings.kubernetes:
-                # Import lazily: an actuator without a cluster needs no client for one.
-                from engine.integrations.kubernetes.watch.namespace import (
-                    namespace_cache,
-                )
-
-                for name in config.namespaces:
-                    cache = stack.enter_context(namespace_cache(config.binding(name)))
-                    cache.drops_deleted = True
-                    stack.callback(setattr, cache, "drops_deleted", False)
-                    namespaces[config.context, name] = _Namespace(config, name, cache)
+            namespaces = [
+                it
+                for scope in settings.workload_scopes
+                for it in WORKLOAD_SOURCES.all[scope.platform](scope, stack)
+            ]
             async with asyncio.TaskGroup() as tasks:
                 comparing = tasks.create_task(self._run(settings, fleet, namespaces, submit))
                 yield
                 comparing.cancel()
 
     async def _run(
-        self, settings: EngineSettings, fleet: Manifest, namespaces: _Namespaces, submit: Submit
+        self,
+        settings: EngineSettings,
+        fleet: Manifest,
+        namespaces: Sequence[WorkloadSource],
+        submit: Submit,
     ) -> None:
-        def is_visible(binding: Kubernetes) -> bool:
-            namespace = namespaces.get((binding.context, binding.namespace))
-            return namespace is not None and PLURALS[binding.kind] in namespace.visible
+        def is_visible(binding: OrchestratorBinding) -> bool:
+            return any(it.is_visible(binding) for it in namespaces)
 
         while True:
-            await asyncio.gather(*(it.update() for it in namespaces.values()))
-            found = {key: it for one in namespaces.values() for key, it in one.found.items()}
+            await asyncio.gather(*(it.update() for it in namespaces))
+            found = {key: it for one in namespaces for key, it in one.found.items()}
             now_s = asyncio.get_running_loop().time()
             reports = (
                 self._differences.due(settings, fleet, found, is_visible, now_s)
                 if namespaces
                 else []
             )
-            for (_, name), it in namespaces.items():
-                left_out = self._differences.left_out
-                it.cache.left_out = sum(path.startswith(f"{name}/") for path in left_out)
+            for it in namespaces:
+                it.report_left_out(self._differences.left_out)
             reports = reports or await self._host_reports(settings, fleet, now_s)
             if reports and not self.is_outdated():
                 with suppress(TimeoutError, Overloaded):

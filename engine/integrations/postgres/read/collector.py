@@ -11,7 +11,7 @@ import msgspec
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.accounts import signal_statement
 from engine.checks.datastores.connections import ConnectionUsage
-from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
+from engine.checks.datastores.counters import KEYS, KeyRange
 from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
 from engine.checks.datastores.fix_targets import SignalRight
 from engine.checks.datastores.pooling import (
@@ -37,10 +37,8 @@ from engine.checks.datastores.read.driver import poolers_of
 from engine.checks.datastores.read.sql_collector import SqlCollector
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
 from engine.checks.datastores.replication import (
-    ARCHIVING,
     PRIMARY_LOST,
     REPLICATION,
-    SLOT,
     ReplicationLink,
     ReplicationState,
 )
@@ -55,6 +53,7 @@ from engine.host.processes import proc_text
 from engine.integrations.postgres.read import signals as postgres_signals
 from engine.integrations.postgres.read.connection import PostgresConnection
 from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
+from engine.integrations.postgres.retention import ARCHIVING, SLOT, WRAPAROUND, wraparound_findings
 from engine.integrations.postgres.standby import StandbyHistory
 
 MAX_WAITERS = 200
@@ -168,7 +167,7 @@ class _Background(msgspec.Struct, frozen=True):
 class PostgresCollector(SqlCollector[PostgresConnection]):
     """Reads the sessions, locks, replication and counters of one PostgreSQL server."""
 
-    type = StoreType.POSTGRES
+    type = StoreType("postgres")
     permission = "a role that is a member of pg_monitor"
     checks = tuple(it.id for it in (*DATABASE_CHECKS, PRIMARY_LOST, SLOT, ARCHIVING, WRAPAROUND))
 

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
-from engine.checks.datastores import connections, counters, locks, replication, sessions
+from engine.checks.datastores import connections, locks, replication, sessions
 from engine.checks.datastores.advice import (
     StoreView,
 )
@@ -148,12 +148,14 @@ class SqlChecks(StoreChecks):
         found = [
             *history.writes.findings(store, writes, (), now_ms),
             *replication.replication_findings(store, ReplicationState((link,), slots)),
-            *counters.wraparound_findings(
-                store, reading.labels.get("datname", ""), int(values.get("age", 0))
-            ),
+            *self._own_findings(store, reading),
             *_session_findings(store, values),
         ]
         yield from history.lasting.apply(found, now_ms, once=False)
+
+    def _own_findings(self, store: Store, reading: ObjectReading) -> list[CheckFinding]:
+        """Return the findings that only this kind of database has."""
+        return []
 
 
 def _session_findings(store: Store, values: Mapping[str, float]) -> Iterator[CheckFinding]:

@@ -6,7 +6,6 @@ import pytest
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.counters import wraparound_findings
 from engine.checks.datastores.latency import NETWORK_THRESHOLDS, LatencyHistory
 from engine.checks.datastores.locks import LockHistory
 from engine.checks.datastores.queues import QueueHistory, QueueReading
@@ -15,6 +14,7 @@ from engine.checks.datastores.sessions import LockKind, Session, long_transactio
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import FindingSeverity
+from engine.integrations.postgres.retention import wraparound_findings
 
 STORE = Store("db", StoreType.POSTGRES, ("psql",))
 INFO, WARNING, CRITICAL = FindingSeverity
