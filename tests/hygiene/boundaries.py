@@ -21,7 +21,7 @@ _PATH_METHODS = re.compile(
     r"open|read_text|read_bytes|l?stat|readlink|iterdir|r?glob|exists|samefile|expanduser"
     r"|is_(file|dir|symlink|socket|mount)"
 )
-_NO_PATH = re.compile(r"(host_)?files|self|os|dpkg|.*\b(system|source)")
+_NO_PATH = re.compile(r"(host_)?files|self|os|dpkg|.*\b(system|source|_?paths|_files)")
 PRODUCTS = re.compile(
     r"(?i)nginx|openresty|apache|httpd|caddy|envoy|haproxy|traefik|varnish|lighttpd|postfix"
     r"|postgres|mysql|mariadb|(?<![a-z])redis(?!t|c)|valkey|rabbitmq|pgbouncer"

@@ -1,11 +1,11 @@
 """Runs git as the user who can change a repository's settings, because these can name programs."""
 
 import os
-import shutil
 import stat
 from pathlib import Path
 
 from engine.checks.host.read import proc
+from engine.host import files as host_files
 from engine.host.as_user import run_as
 from engine.host.users import User, controller_of
 
@@ -28,9 +28,9 @@ class Git:
         self._checkout, self._timeout_s = checkout, timeout_s
         entry = Path(checkout, ".git")
         named = proc.read_regular(str(entry)).removeprefix("gitdir:").strip()
-        self.directory = Path(os.path.realpath(Path(checkout, named or ".git")))
+        self.directory = Path(host_files.real_path(Path(checkout, named or ".git")))
         common = proc.read_regular(f"{self.directory}/commondir").strip()
-        self.common = Path(os.path.realpath(self.directory / common))
+        self.common = Path(host_files.real_path(self.directory / common))
         """The directory that all worktrees of the repository share."""
         settings = (self.common / "config", self.directory / "config.worktree")
         self.user = controller_of((entry, *settings), observed)
@@ -41,7 +41,7 @@ class Git:
         Raises:
             OSError: git is not installed, failed or timed out.
         """
-        program = shutil.which("git")
+        program = host_files.which("git")
         if program is None:
             raise FileNotFoundError("git is not installed")
         variables = {
@@ -59,7 +59,7 @@ class Git:
             directory=self._checkout,
             variables=variables | ({"GIT_INDEX_FILE": index} if index else {}),
             stdin=stdin,
-            umask=0o002 if self.directory.stat().st_mode & stat.S_IWGRP else 0o022,
+            umask=0o002 if host_files.status(self.directory).st_mode & stat.S_IWGRP else 0o022,
         )
         if result.returncode:
             # A filter's message may quote a file or a URL with a password.

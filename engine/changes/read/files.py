@@ -1,23 +1,20 @@
 """Reads files of this machine as parts of services. A file is read again only after it has changed."""
 
-import errno
 import hashlib
 import json
 import os
-import pwd
 import stat
-import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-import msgspec
-
-from engine.changes.access.attributes import read_attributes
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.core.types import ChangeKind
+from engine.host import clock as host_clock
+from engine.host import files as host_files
+from engine.host import identity
 from engine.host.as_user import is_other, may_change, may_read
+from engine.host.attributes import read_attributes
 from engine.host.identity import account
-from engine.host.processes import proc_path
 from engine.host.users import (
     User,
     controller_of,
@@ -26,11 +23,10 @@ from engine.host.users import (
     user_with_id,
     writer_of,
 )
+from engine.host.whole_files import FileContent, read_whole
 
 MAX_CACHED_BYTES = 32 << 20
 """The cache drops its oldest files above this size. Each file counts as at least 1 KiB."""
-MAX_HASHED_BYTES = 512 << 20
-"""Only this much of a file is hashed, which takes about a second."""
 MAX_CACHED_ANSWERS = 8_192
 TIMESTAMP_STEP_NS = 50_000_000
 """A file that is younger than this can change again without getting a new timestamp."""
@@ -40,46 +36,6 @@ _STRUCTURED_SUFFIXES = (".conf", ".cnf", ".ini", ".toml", ".yml", ".yaml", ".jso
 
 FileSignature = tuple[int, ...]
 """Numbers that differ after a file was written or replaced, or its permissions were changed."""
-
-
-class FileContent(msgspec.Struct, frozen=True, kw_only=True):
-    """One regular file as it was read."""
-
-    real_path: str
-    data: bytes
-    """The file's bytes, or its digest and size if ``is_complete`` is false."""
-    is_complete: bool
-    mode: int
-    uid: int
-    gid: int
-    changed_ms: int
-    """The inode's change time. Unlike the modification time, ``mv`` and ``cp -p`` do not preserve it."""
-    inode: int = 0
-    attributes: dict[str, str] = {}
-    """The extended attributes, in hexadecimal."""
-
-    @property
-    def text(self) -> str:
-        """The file's text, or "" if the file is too large."""
-        return self.data.decode(errors="replace") if self.is_complete else ""
-
-    def is_readable_by(self, uid: int) -> bool:
-        """Check whether the file's mode lets a user read it."""
-        if uid in (0, self.uid) or self.mode & stat.S_IROTH:
-            return True
-        try:
-            user = pwd.getpwuid(uid)
-        except KeyError:
-            return False
-        groups = os.getgrouplist(user.pw_name, user.pw_gid)
-        return bool(self.mode & stat.S_IRGRP) and self.gid in groups
-
-    def may_be_restored(self) -> bool:
-        """Check whether this process may write the file, or replace it by one with the same owner."""
-        may_own = os.geteuid() in (0, self.uid)
-        return os.access(self.real_path, os.W_OK) or (
-            may_own and os.access(Path(self.real_path).parent, os.W_OK)
-        )
 
 
 class FileReader:
@@ -97,21 +53,11 @@ class FileReader:
             OSError: The file is missing or not readable, or is not a regular file.
         """
         cached = self._cache.get(path)
-        if cached and cached[0] == signature_of(Path(path).stat()):
+        if cached and cached[0] == signature_of(host_files.status(path)):
             return cached[1]
-        # Opening a device or a pipe can block or have an effect. O_PATH does not open the file.
-        handle = os.open(path, os.O_PATH)
-        try:
-            status = os.fstat(handle)
-            if not stat.S_ISREG(status.st_mode):
-                raise OSError(errno.EINVAL, "Not a regular file", path)
-            is_settled = abs(time.time_ns() - status.st_ctime_ns) > TIMESTAMP_STEP_NS
-            content = _read_handle(
-                proc_path("self", f"fd/{handle}"), os.path.realpath(path), status
-            )
-        finally:
-            os.close(handle)
-        if is_settled:
+        now_ns = host_clock.time_ns()
+        content, status = read_whole(path, MAX_CONTENT_BYTES)
+        if abs(now_ns - status.st_ctime_ns) > TIMESTAMP_STEP_NS:
             self._remember(path, signature_of(status), content)
         return content
 
@@ -137,7 +83,7 @@ class FileReader:
             OSError: The file is missing or not readable, or is not a regular file.
         """
         file = self.read(path)
-        is_link = file.real_path != path and Path(path).is_symlink()
+        is_link = file.real_path != path and host_files.is_link(path)
         uids = {named_by, *(_link_owners(path) if file.real_path != path else ())}
         named = (chosen_by, *(user_with_id(it, observed) for it in sorted(uids - {0})))
         users = [it for it in named if it and it.uid]
@@ -151,8 +97,10 @@ class FileReader:
             restore["activate"] = activate
         changed_ms = file.changed_ms
         if is_link:
-            restore |= {"symlink": path, "symlink_target": os.readlink(path)}  # noqa: PTH115
-            changed_ms = max(changed_ms, os.lstat(path).st_ctime_ns // 1_000_000)
+            restore |= {"symlink": path, "symlink_target": host_files.read_link(path)}
+            changed_ms = max(
+                changed_ms, host_files.status(path, follow=False).st_ctime_ns // 1_000_000
+            )
         return Part(
             service=service,
             kind=kind,
@@ -173,7 +121,7 @@ class FileReader:
         if user is None:
             return True
         if not is_other(user):
-            return user.uid == os.geteuid() or file.is_readable_by(user.uid)
+            return user.uid == identity.own_uid() or file.is_readable_by(user.uid)
         return self._ask(may_read, user, file.real_path, file.inode)
 
     def can_restore(self, real_path: str, choosers: Sequence[User], observed: User | None) -> bool:
@@ -227,40 +175,17 @@ def user_name(uid: int) -> str:
         return f"uid {uid}"
 
 
-def _read_handle(handle: str, real_path: str, status: os.stat_result) -> FileContent:
-    try:
-        # The access time shows whether the service has read the file since it was edited.
-        descriptor = os.open(handle, os.O_RDONLY | os.O_NOATIME)
-    except PermissionError:
-        descriptor = os.open(handle, os.O_RDONLY)
-    with open(descriptor, "rb") as file:  # noqa: PTH123
-        data = file.read(MAX_CONTENT_BYTES + 1)
-        is_complete = len(data) <= MAX_CONTENT_BYTES
-        if not is_complete:
-            digest = hashlib.sha256(data)
-            while file.tell() < MAX_HASHED_BYTES and (block := file.read(1 << 20)):
-                digest.update(block)
-            data = f"sha256 {digest.hexdigest()}\n{status.st_size} bytes\n".encode()
-    return FileContent(
-        real_path=real_path,
-        data=data,
-        is_complete=is_complete,
-        mode=stat.S_IMODE(status.st_mode),
-        uid=status.st_uid,
-        gid=status.st_gid,
-        changed_ms=status.st_ctime_ns // 1_000_000,
-        inode=status.st_ino,
-        attributes=read_attributes(handle),
-    )
-
-
 def _link_owners(path: str) -> set[int]:
     """Return the owners of the symbolic links through which ``path`` leads."""
-    return {it.lstat().st_uid for it in steps_to(Path(path)) if it.is_symlink()}
+    return {
+        host_files.status(it, follow=False).st_uid
+        for it in steps_to(Path(path))
+        if host_files.is_link(it)
+    }
 
 
 def _permissions(path: Path) -> tuple[object, ...]:
-    status = path.lstat()
+    status = host_files.status(path, follow=False)
     attributes = () if stat.S_ISLNK(status.st_mode) else read_attributes(str(path)).items()
     return (status.st_mode, status.st_uid, status.st_gid, *attributes)
 
@@ -284,6 +209,6 @@ def real_path(path: str | os.PathLike[str]) -> str:
     A script can name any path, and reading a link such as ``/proc/1/exe`` needs root.
     """
     try:
-        return os.path.realpath(path)
+        return host_files.real_path(path)
     except (OSError, ValueError):
         return os.fspath(path)

@@ -4,7 +4,6 @@ Only standard and declared health checks are requested, on ports that are known 
 """
 
 import asyncio
-import time
 from collections.abc import Iterable
 from functools import partial
 from http import HTTPStatus
@@ -17,6 +16,7 @@ from engine.config.discovery.http_evidence import may_request
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.core.codec import Malformed
+from engine.host import clock as host_clock
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
 from engine.platforms.discovered import (
@@ -123,7 +123,7 @@ async def query_prometheus_metrics(
             live = LiveReading(
                 server, None if services is None else ServiceNames(services, aliases)
             )
-            reading = await live.current(PrometheusConnection(url, session), time.time())
+            reading = await live.current(PrometheusConnection(url, session), host_clock.time_s())
     except Malformed as error:
         said = str(error) if str(error).startswith(url) else f"{url}: {error}"
         return DiscoveryResult("prometheus", False, _with_flags(said)), Metrics(url)

@@ -22,6 +22,7 @@ from engine.platforms.discovered import (
     kind_of,
     service_kind,
 )
+from engine.platforms.registry import binding_type
 from engine.platforms.workload_watch import SCOPE_TABLES
 
 __all__ = [
@@ -249,9 +250,12 @@ def _service(
         yield from ("log = [", *(f"    {it}," for it in logs), "]")
     elif logs:
         yield f"log = {logs[0]}"
-    if service.resource.get("type") == "process":
+    platform = binding_type(service.resource)
+    if platform and platform.is_monitored_only:
         yield 'may = { "*" = "observe" }   # no service manager owns it, so it is only monitored'
-    is_monitored_only = service.job or service.resource.get("type") in ("kubernetes", "process")
+    is_monitored_only = service.job or (
+        platform and (platform.is_in_cluster or platform.is_monitored_only)
+    )
     if supported_actions(service.resource) or (is_monitored_only and service.resource):
         names = standard_names("settings")["service", "resource"]
         resource = {

@@ -1,6 +1,7 @@
 """HTTP and TLS requests for discovery: single pages, redirect chains and server certificates."""
 
 import asyncio
+import glob
 import re
 import ssl
 from collections.abc import Iterable, Iterator
@@ -20,6 +21,7 @@ from engine.config.discovery.settings_files import (
     lines_in,
 )
 from engine.core.net.host_names import is_address
+from engine.host import files as host_files
 from engine.host.effects import ConnectionTest
 from engine.host.local import HOST, Endpoint
 from engine.platforms.health_checks import PageResponse, is_same_page
@@ -247,7 +249,10 @@ def _authority_files(certificates: Iterable[str]) -> Iterator[str]:
         yield from map(str, files_matching(storage, "pki/authorities/*/root.crt"))
     for directory in dict.fromkeys(it.parent for it in own):
         for pattern in ("*.crt", "*.pem", "*.cer"):
-            for file in sorted(islice(directory.glob(pattern), MAX_FILES)):
+            for file in map(
+                Path,
+                host_files.glob(f"{glob.escape(str(directory))}/{pattern}", MAX_FILES, hidden=True),
+            ):
                 found = _certificates_in(file)
                 if found and served.isdisjoint(found) and all(map(_is_authority, found)):
                     yield str(file)
@@ -259,10 +264,7 @@ def _is_usable(file: str) -> bool:
 
 def _certificates_in(file: Path) -> list[x509.Certificate]:
     try:
-        if not file.is_file():
-            return []
-        with file.open("rb") as opened:
-            blocks = _PEM_CERTIFICATE.findall(opened.read(MAX_BYTES))
+        blocks = _PEM_CERTIFICATE.findall(host_files.read_regular(file, MAX_BYTES).data)
         return [x509.load_pem_x509_certificate(it) for it in blocks]
     except (OSError, ValueError, x509.InvalidVersion):
         return []

@@ -15,11 +15,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.access.attributes import CAPABILITIES
 from engine.changes.access.git import Git
 from engine.changes.read.host.private_files import FileAccess, parse_private_files
 from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.tracked_secrets import has_secret
+from engine.host.attributes import CAPABILITIES
 from engine.host.processes import all_pids
 from engine.host.users import NOBODY, User, controller_of, parse_user
 from engine.platforms.restorer import PartChange

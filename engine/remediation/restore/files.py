@@ -11,11 +11,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.access.attributes import CAPABILITIES, SELINUX_LABEL
 from engine.changes.ini_sections import replace_section
 from engine.changes.observer import Part
 from engine.changes.read.files import user_name
 from engine.host.as_user import is_other, may_change
+from engine.host.attributes import CAPABILITIES, SELINUX_LABEL
 from engine.host.processes import proc_path
 from engine.host.users import controller_of, parse_user, parse_users
 from engine.platforms.restorer import PartChange

@@ -22,6 +22,7 @@ from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.collector import CheckContext
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
 
 MIN_RELIST_MS = 5_000
 REST_FACTOR = 1_000
@@ -112,9 +113,9 @@ def _was_loaded(part: Part, known: Mapping[PartKey, Part]) -> bool:
 
 def _update(listing: _Listing, directory: str, now_ms: int) -> None:
     started = time.thread_time()
-    is_node = os.path.lexists(f"{directory}/package.json") and not os.path.lexists(
-        f"{directory}/index.php"
-    )
+    is_node = host_files.exists(
+        f"{directory}/package.json", follow=False
+    ) and not host_files.exists(f"{directory}/index.php", follow=False)
     tree = list_tree(directory, (*_SUFFIXES, ".js") if is_node else _SUFFIXES)
     rest_ms = int((time.thread_time() - started) * 1000 * REST_FACTOR)
     listing.due_ms = now_ms + min(max(rest_ms, MIN_RELIST_MS), MAX_RELIST_MS)
@@ -171,7 +172,7 @@ def _virtual_environments(scan: ServiceScan) -> list[Part]:
     """Return the packages of the Python environments that a service uses outside its releases."""
     parts: list[Part] = []
     for root in dict.fromkeys(posixpath.dirname(posixpath.dirname(it)) for it in scan.programs):
-        if os.path.lexists(f"{root}/pyvenv.cfg") and not any(
+        if host_files.exists(f"{root}/pyvenv.cfg", follow=False) and not any(
             is_within(root, it) for it in scan.links
         ):
             with suppress(OSError, ValueError):
@@ -188,5 +189,6 @@ def _python_packages(service: str, root: str, paths: WatchedPaths) -> Part:
         kind=ChangeKind.PACKAGE,
         name=f"Python packages in {root}",
         content=os.fsencode("".join(f"{it}\n" for it in lines)),
-        changed_ms=max(os.lstat(it).st_ctime_ns for it in sites) // 1_000_000,
+        changed_ms=max(host_files.status(it, follow=False).st_ctime_ns for it in sites)
+        // 1_000_000,
     )

@@ -1,11 +1,8 @@
 """Finds the configuration files, variable files and certificates that a service reads."""
 
-import os
 import posixpath
 import re
-import shutil
 from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
 
 import msgspec
 
@@ -14,6 +11,8 @@ from engine.changes.host.references import absolute
 from engine.changes.host.servers import Loading, Server, check_arguments, options_in
 from engine.changes.read.files import FileContent
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.host import files as host_files
+from engine.host import identity
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.users import User, controller_of, user_with_id
 
@@ -132,7 +131,7 @@ class ConfigurationSearch:
         is_named = named or any(it.endswith(references.SETTINGS_SUFFIXES) for it in others)
         defaults = [it.format(version=version) for it in server.defaults if not is_named]
         files = [absolute(prefix, it) for it in (*named, *others, *defaults)]
-        files = [it for it in files if it in named or not os.path.isdir(it)]  # noqa: PTH112
+        files = [it for it in files if it in named or not host_files.is_directory(it)]
         main = next(filter(self._paths.watch, files), "")
         bases = list(filter(None, (posixpath.dirname(main), prefix)))
         for path in files:
@@ -161,7 +160,7 @@ class ConfigurationSearch:
         They are read with the rights of ``named_by``, else of the directory's owner, else of ``chosen_by``.
         """
         try:
-            owner = Path(directory).stat().st_uid
+            owner = host_files.status(directory).st_uid
         except OSError:
             return
         by = named_by or (user_with_id(owner, self.observed) if owner else chosen_by)
@@ -183,7 +182,7 @@ class ConfigurationSearch:
         is_wanted = references.may_be_included if is_include else references.may_be_settings
         if not pattern or not is_wanted(pattern):
             return []
-        if os.path.isdir(pattern):  # noqa: PTH112
+        if host_files.is_directory(pattern):
             # A server that includes a whole directory chooses the files by their suffix.
             pattern, is_wanted = f"{pattern}/*", references.may_be_settings
         if any(it in pattern for it in "*?["):
@@ -227,7 +226,9 @@ def before_wildcard(pattern: str) -> str:
 def _resolve(pattern: str, bases: Sequence[str]) -> str:
     """Return a path relative to the first of ``bases`` in which its part before any wildcard exists."""
     fixed = before_wildcard(pattern)
-    base = next((it for it in bases if os.path.lexists(absolute(it, fixed))), bases[0])
+    base = next(
+        (it for it in bases if host_files.exists(absolute(it, fixed), follow=False)), bases[0]
+    )
     return absolute(base, pattern)
 
 
@@ -241,7 +242,7 @@ def server_check(
     if not server.check or not program:
         return ()
     command = (program, *check_arguments(server, words, directory))
-    if os.geteuid() != 0 or user in ("", "root", "0"):
+    if identity.own_uid() != 0 or user in ("", "root", "0"):
         return command
     runuser = find_program("runuser")
     return (runuser, "-u", user, "--", *command) if runuser else ()
@@ -255,4 +256,4 @@ def php_check(path: str) -> tuple[str, ...]:
 
 def find_program(name: str) -> str:
     """Return the path of an executable, or "" if it is not installed."""
-    return shutil.which(name, path=SYSTEM_PATH) or ""
+    return host_files.which(name, SYSTEM_PATH) or ""

@@ -11,6 +11,7 @@ from engine.changes.access.git import Git
 from engine.changes.host.references import absolute
 from engine.changes.host.releases import describe_files, is_migration
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.host import files as host_files
 
 MAX_COMMITS = 20
 MAX_OUTPUT_BYTES = 1 << 20
@@ -40,7 +41,7 @@ class CommitRange(msgspec.Struct, frozen=True):
 def read_head(checkout: str, paths: WatchedPaths) -> Head | None:
     """Return the commit of a checkout or linked worktree, or None if it cannot be read."""
     directory = f"{checkout}/.git"
-    if not os.path.isdir(directory):  # noqa: PTH112
+    if not host_files.is_directory(directory):
         directory = absolute(checkout, paths.text(directory).removeprefix("gitdir:").strip())
     head = paths.read(f"{directory}/HEAD")
     if head is None:

@@ -2,7 +2,6 @@
 
 import os
 import shlex
-import shutil
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from itertools import islice
@@ -20,6 +19,8 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Service
 from engine.checks.datastores.read.processes import MAX_WRAPPERS
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
+from engine.host import identity
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
 from engine.host.processes import proc_link, proc_text, process_tree
@@ -111,7 +112,7 @@ class PackageObserver(Observer):
     def __init__(self, services: Collection[str], database: PackageDatabase | None = None) -> None:
         self._services = services
         self._database = database or (
-            DebianPackages() if os.path.lexists(dpkg.DATABASE) else RpmPackages()
+            DebianPackages() if host_files.exists(dpkg.DATABASE, follow=False) else RpmPackages()
         )
         self._changed_ns = 0
         self._owners: dict[str, str] = {}
@@ -200,7 +201,7 @@ def _mapped_files(pid: int) -> set[str]:
 
 
 def _is_hidden(pid: int) -> bool:
-    return os.geteuid() != 0 and bool(started_ms(pid)) and not proc_link(pid, "exe")
+    return identity.own_uid() != 0 and bool(started_ms(pid)) and not proc_link(pid, "exe")
 
 
 def _package_part(package: str, version: str, changed_ns: int) -> Part:
@@ -216,12 +217,12 @@ def _package_part(package: str, version: str, changed_ns: int) -> Part:
 
 def _changed_ns(path: str) -> int:
     with suppress(OSError):
-        return os.stat(path).st_mtime_ns  # noqa: PTH116
+        return host_files.status(path).st_mtime_ns
     return 0
 
 
 def _rpm(*arguments: str) -> list[list[str]]:
-    argv = [shutil.which("rpm") or "/usr/bin/rpm", *arguments]
+    argv = [host_files.which("rpm") or "/usr/bin/rpm", *arguments]
     try:
         done = HOST.run(ProgramTest.SYSTEM_QUERY, argv, RPM_TIMEOUT_S, variables=os.environ)
     except OSError as error:

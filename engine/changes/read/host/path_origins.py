@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from itertools import islice
-from pathlib import Path
 
 from engine.changes.host.launch import Launch, expand_words, parse_variables
 from engine.changes.host.references import absolute, is_within
@@ -18,6 +17,7 @@ from engine.changes.host.releases import is_application_directory
 from engine.changes.read.files import real_path
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.changes.store.program_copies import open_program
+from engine.host import files as host_files
 from engine.host.as_user import is_other
 from engine.host.users import User, controller_of
 
@@ -63,7 +63,9 @@ class PathOrigins:
             self.add(_paths_in(values, directory), self.author_of([file]) or author)
         started = _paths_in((word for it in commands for word in it), directory)
         self.add(started, self.author_of(variable_files) or author)
-        for script in (it for it in started if it.endswith(".sh") or os.access(it, os.X_OK)):
+        for script in (
+            it for it in started if it.endswith(".sh") or host_files.is_accessible(it, os.X_OK)
+        ):
             if text := _script_text(script):
                 lines = [it for it in text.splitlines() if "/" in it and not it.startswith("#")]
                 expanded = expand_words(lines, parse_variables(text))
@@ -92,7 +94,7 @@ class PathOrigins:
 def _script_text(path: str) -> str:
     """Return the start of a script, or "" for any other file."""
     with suppress(OSError):
-        if Path(path).is_file():
+        if host_files.is_file(path):
             with open_program(real_path(path)) as file:
                 if (start := file.read(2)) == b"#!" or path.endswith(".sh"):
                     return (start + file.read(MAX_SCRIPT_BYTES)).decode(errors="replace")

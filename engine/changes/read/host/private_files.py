@@ -1,7 +1,6 @@
 """Records who may read the private files of a checkout, because git does not store that."""
 
 import json
-import os
 import posixpath
 import stat
 from collections.abc import Iterable
@@ -10,6 +9,8 @@ from functools import cache
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
+
+from engine.host import files as host_files
 
 MAX_EXAMINED_FILES = 50_000
 MAX_PRIVATE_FILES = 256
@@ -26,18 +27,18 @@ class FileAccess(NamedTuple):
 
 def read_private_files(checkout: str, names: Iterable[str]) -> str:
     """Return, as a value of ``Part.restore``, the files that fewer users can read than their directory."""
-    root = Path(os.path.realpath(checkout))
+    root = Path(host_files.real_path(checkout))
 
     @cache
     def readers_of(directory: str) -> int:
         path = root / directory
-        is_direct = Path(os.path.realpath(path)) == path
-        return path.stat().st_mode & 0o044 if is_direct else 0
+        is_direct = Path(host_files.real_path(path)) == path
+        return host_files.status(path).st_mode & 0o044 if is_direct else 0
 
     found: dict[str, FileAccess] = {}
     for name in islice(sorted(names, key=lambda it: it.count("/")), MAX_EXAMINED_FILES):
         with suppress(OSError):
-            status = (root / name).lstat()
+            status = host_files.status(root / name, follow=False)
             is_private = readers_of(posixpath.dirname(name)) & ~status.st_mode
             if is_private and stat.S_ISREG(status.st_mode):
                 found[name] = FileAccess(status.st_mode & 0o777, status.st_uid, status.st_gid)

@@ -12,6 +12,8 @@ from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.files import FileReader, digest_text, ownership_of
 from engine.changes.store.program_copies import ProgramCopies, open_program
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
+from engine.host import identity
 
 _ARCHIVES = (".jar", ".war")
 
@@ -40,8 +42,8 @@ def program_part(service: str, path: str, reader: FileReader, copies: ProgramCop
     return replace(
         part,
         restore=restore | ownership_of(file),
-        is_read_only=os.geteuid() not in (0, file.uid)
-        or not os.access(posixpath.dirname(path), os.W_OK),
+        is_read_only=identity.own_uid() not in (0, file.uid)
+        or not host_files.is_accessible(posixpath.dirname(path), os.W_OK),
     )
 
 

@@ -5,7 +5,6 @@ is therefore parsed first with only what root controls, and then once more for e
 a part of it. A path counts as chosen by the user whose parts made it appear.
 """
 
-import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -24,6 +23,7 @@ from engine.changes.read.host.configuration import (
 )
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.core.codec import Malformed
+from engine.host import files as host_files
 from engine.host.users import User, controller_of
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
@@ -145,7 +145,7 @@ class ProxySearch:
 
     def _add_directory(self, pattern: str) -> None:
         directory = before_wildcard(pattern)
-        if directory != pattern or os.path.isdir(pattern):  # noqa: PTH112
+        if directory != pattern or host_files.is_directory(pattern):
             self._search.wildcard_directories.add(directory)
         else:
             self._paths.read(pattern)  # This records a file in a directory that may not be entered.

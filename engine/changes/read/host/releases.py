@@ -17,6 +17,7 @@ from engine.changes.read.host.trees import compare_releases
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
 from engine.host.processes import proc_link
 from engine.host.users import User, writer_of
 
@@ -73,7 +74,7 @@ def link_part(
 ) -> Part | None:
     """Return a release link as a part, with its differences from ``earlier``, or None if it is no link."""
     try:
-        status, target = os.lstat(link), os.readlink(link)  # noqa: PTH115
+        status, target = host_files.status(link, follow=False), host_files.read_link(link)
     except OSError:
         return None
     parent = posixpath.dirname(link)
@@ -95,7 +96,7 @@ def link_part(
         author=user_name(status.st_uid),
         changed_ms=status.st_ctime_ns // 1_000_000,
         restore={"link": link, "target": target},
-        is_read_only=not os.access(parent, os.W_OK),
+        is_read_only=not host_files.is_accessible(parent, os.W_OK),
         undo_command=shlex.join(("ln", "-sfn", target, link)),
         details=details,
         has_migration=has_migration,
@@ -133,7 +134,9 @@ def checkout_part(
         author=step.author,
         changed_ms=head.changed_ms,
         restore={"checkout": checkout, "commit": head.commit, "branch": head.branch},
-        is_read_only=not all(os.access(it, os.W_OK) for it in (checkout, f"{checkout}/.git")),
+        is_read_only=not all(
+            host_files.is_accessible(it, os.W_OK) for it in (checkout, f"{checkout}/.git")
+        ),
         undo_command=shlex.join((*_git_command(checkout, observed), *switch, head.commit)),
         details=step.details,
         has_migration=step.has_migration,
@@ -151,7 +154,7 @@ def _git_command(checkout: str, observed: User | None) -> tuple[str, ...]:
         return ("git", "-C", checkout)
     as_writer = ("sudo", "-u", user_name(writer.uid).replace("uid ", "#"), "git", "-C", checkout)
     with suppress(OSError):
-        if Path(checkout).stat().st_uid != writer.uid:
+        if host_files.status(checkout).st_uid != writer.uid:
             return (*as_writer, "-c", f"safe.directory={checkout}")
     return as_writer
 

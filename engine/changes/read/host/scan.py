@@ -3,7 +3,6 @@
 import json
 import os
 import posixpath
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -60,6 +59,8 @@ from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.undo_risks import UNTESTED_CONFIGURATION
 from engine.core.types import ChangeKind
+from engine.host import clock as host_clock
+from engine.host import files as host_files
 from engine.host.as_user import holds_for, is_other
 from engine.host.processes import proc_text, process_tree, status_numbers
 from engine.host.users import (
@@ -153,7 +154,7 @@ class ServiceScan:
 
         ``root_choosers`` has the user who chose each of them that root has not named.
         """
-        started_ms = int(time.time() * 1000)
+        started_ms = int(host_clock.time_s() * 1000)
         if self._service.discover:
             self._read_everything(unit_directories, php_roots, root_choosers or {})
         else:
@@ -262,7 +263,9 @@ class ServiceScan:
         if running := program_processes(self.pids):
             memory.processes = running
             memory.user = "".join(map(user_name, status_numbers(running[-1].pid, "Uid")[:1]))
-            self.is_settled = time.time() * 1000 - running[0].started_ms >= 2 * MIN_CHILD_AGE_MS
+            self.is_settled = (
+                host_clock.time_s() * 1000 - running[0].started_ms >= 2 * MIN_CHILD_AGE_MS
+            )
         launch = memory.definition.launch
         self._owner = self._manager_owner()
         self.user = self.search.observed = self._owner or self._service_user()
@@ -325,7 +328,7 @@ class ServiceScan:
         for _, words in started:
             for token in references.settings_arguments(words):
                 path = absolute(self._directory, token)
-                if not (self.server and os.path.isdir(path)):  # noqa: PTH112
+                if not (self.server and host_files.is_directory(path)):
                     self._add_named(path, use)
             for token in filter(references.is_certificate, references.tokens_of(words)):
                 self.search.add_certificate(absolute(self._directory, token), use)
@@ -565,15 +568,18 @@ class ServiceScan:
             return False
         with suppress(OSError):
             # A file that was only edited leaves its directory as it is.
-            times = (os.lstat(it).st_ctime_ns for it in (path, f"{posixpath.dirname(path)}/"))
+            times = (
+                host_files.status(it, follow=False).st_ctime_ns
+                for it in (path, f"{posixpath.dirname(path)}/")
+            )
             return min(times) // 1_000_000 >= memory.scanned_ms - CLOCK_STEP_MS
         return False
 
     def _is_missing(self, path: str) -> bool:
         for wait_s in (0, REPLACE_WAIT_S):
-            time.sleep(wait_s)
+            host_clock.sleep(wait_s)
             try:
-                os.stat(path)  # noqa: PTH116
+                host_files.status(path)
             except FileNotFoundError:
                 continue
             except OSError:
@@ -700,7 +706,7 @@ def _may_list(user: User | None, directory: str) -> bool:
     """Check whether ``user`` can list a directory. None stands for root."""
     with suppress(OSError):
         return not is_other(user) or holds_for(
-            user, lambda: os.access(directory, os.R_OK | os.X_OK)
+            user, lambda: host_files.is_accessible(directory, os.R_OK | os.X_OK)
         )
     return False
 

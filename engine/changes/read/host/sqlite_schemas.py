@@ -4,7 +4,6 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
 from itertools import islice
-from pathlib import Path
 
 from engine.changes.host import sqlite_format
 from engine.changes.host.releases import is_system_path
@@ -14,6 +13,8 @@ from engine.changes.read.host.processes import writable_files
 from engine.changes.read.host.scan import PartKey, ServiceScan
 from engine.changes.store.program_copies import open_program
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
+from engine.host import identity
 from engine.host.as_user import may_read
 from engine.host.processes import process_tree
 from engine.host.users import User
@@ -55,15 +56,14 @@ def _databases(scan: ServiceScan, earlier: list[str]) -> list[str]:
     # Many applications open their database only during a request.
     for top in (*scan.code_directories, f"/var/lib/{scan.name}"):
         for directory in (top + it for it in _DATA_DIRECTORIES):
-            with suppress(OSError), os.scandir(directory) as entries:
-                names = sorted(it.path for it in islice(entries, MAX_ENTRIES))
-                found += (it for it in names if it.endswith(sqlite_format.SUFFIXES))
+            names = sorted(host_files.names(directory, MAX_ENTRIES))
+            found += (f"{directory}/{it}" for it in names if it.endswith(sqlite_format.SUFFIXES))
     family = islice(process_tree(scan.pids[0]), MAX_PROCESSES) if scan.pids else ()
     opened = [path for it in family for path in writable_files(it) if not is_system_path(path)]
     paths = (*islice(dict.fromkeys(opened), MAX_CANDIDATES), *found[:MAX_CANDIDATES])
-    real = dict.fromkeys(map(os.path.realpath, filter(os.path.isfile, paths)))
+    real = dict.fromkeys(map(host_files.real_path, filter(host_files.is_file, paths)))
     # Closing a file would release the locks that this process holds on it.
-    own = set(writable_files(os.getpid())) if real else set[str]()
+    own = set(writable_files(identity.own_pid())) if real else set[str]()
     return list(islice((it for it in real if it not in own and _is_sqlite(it)), MAX_DATABASES))
 
 
@@ -87,7 +87,7 @@ class _Database:
 
     def schema(self, user: User | None) -> bytes | None:
         paths = [self._path, *filter(os.path.isfile, [self._log_path])]
-        signatures = [signature_of(Path(it).stat()) for it in paths]
+        signatures = [signature_of(host_files.status(it)) for it in paths]
         if signatures != self._signatures:
             with ExitStack() as stack:
                 self._read(user, *(stack.enter_context(open_program(it)).fileno() for it in paths))

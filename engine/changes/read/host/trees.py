@@ -2,14 +2,15 @@
 
 import filecmp
 import os
+import posixpath
 import time
 from contextlib import suppress
-from itertools import islice
 
 import msgspec
 
 from engine.changes.host.releases import GENERATED_DIRECTORIES, describe_files, is_migration
 from engine.checks.host.read import proc
+from engine.host import files as host_files
 
 MAX_ENTRIES = 20_000
 """Maximum number of files and directories that are listed in one tree. This takes about 0.1 s."""
@@ -32,13 +33,14 @@ def list_tree(root: str, suffixes: tuple[str, ...] = ("",)) -> Tree:
     files: dict[str, os.stat_result] = {}
     directories, left = [root], MAX_ENTRIES
     for directory in directories:
-        with suppress(OSError), os.scandir(directory) as entries:
-            for entry in sorted(islice(entries, left), key=lambda it: it.name):
+        with suppress(OSError):
+            for entry in sorted(host_files.entries(directory, left)):
                 left -= 1
-                if entry.is_dir(follow_symlinks=False):
-                    directories += [entry.path] * (entry.name not in GENERATED_DIRECTORIES)
-                elif entry.name.endswith(suffixes) and entry.is_file(follow_symlinks=False):
-                    files[entry.path[len(root) + 1 :]] = entry.stat(follow_symlinks=False)
+                path = posixpath.join(directory, entry.name)
+                if entry.is_directory:
+                    directories += [path] * (entry.name not in GENERATED_DIRECTORIES)
+                elif entry.name.endswith(suffixes) and entry.is_file:
+                    files[path[len(root) + 1 :]] = host_files.status(path, follow=False)
         if not left:
             break
     return Tree(files, directories, left > 0)
@@ -46,7 +48,7 @@ def list_tree(root: str, suffixes: tuple[str, ...] = ("",)) -> Tree:
 
 def compare_releases(old: str, new: str) -> tuple[str, bool]:
     """Return how two release directories differ, and whether the new one adds a migration."""
-    if not (os.path.isdir(old) and os.path.isdir(new)):  # noqa: PTH112
+    if not (host_files.is_directory(old) and host_files.is_directory(new)):
         return "", False
     before, after = list_tree(old), list_tree(new)
     is_complete = before.is_complete and after.is_complete
@@ -75,7 +77,9 @@ def compare_releases(old: str, new: str) -> tuple[str, bool]:
 
 
 def _lacks(root: str, tree: Tree, path: str) -> bool:
-    return path not in tree.files and (tree.is_complete or not os.path.lexists(f"{root}/{path}"))
+    return path not in tree.files and (
+        tree.is_complete or not host_files.exists(f"{root}/{path}", follow=False)
+    )
 
 
 def _first_line(root: str, name: str) -> str:

@@ -1,10 +1,6 @@
 """Records the paths that a scan has examined, so that the scan is repeated only after one has changed."""
 
-import os
-import time
 from fnmatch import fnmatchcase
-from itertools import islice
-from pathlib import Path
 
 from engine.changes.read.files import (
     TIMESTAMP_STEP_NS,
@@ -13,6 +9,8 @@ from engine.changes.read.files import (
     FileSignature,
     signature_of,
 )
+from engine.host import clock as host_clock
+from engine.host import files as host_files
 
 MAX_ENTRIES = 1_000
 """Maximum number of names that are read from one directory."""
@@ -29,7 +27,7 @@ class WatchedPaths:
         """The files that exist but may not be read."""
         self._signatures: dict[str, FileSignature] = {}
         self._listings: dict[str, list[str]] = {}
-        self._started_ns = time.time_ns()
+        self._started_ns = host_clock.time_ns()
 
     def has_changed(self) -> bool:
         """Check whether any examined path may differ from what the scan found."""
@@ -68,12 +66,7 @@ class WatchedPaths:
         """Return the sorted names in a directory."""
         if directory not in self._listings:
             self.watch(directory)
-            try:
-                with os.scandir(directory) as entries:
-                    names = sorted(it.name for it in islice(entries, MAX_ENTRIES))
-            except (OSError, ValueError):
-                names = []
-            self._listings[directory] = names
+            self._listings[directory] = sorted(host_files.names(directory, MAX_ENTRIES))
         return self._listings[directory]
 
     def glob(self, pattern: str) -> list[str]:
@@ -94,11 +87,11 @@ class WatchedPaths:
 
 
 def _is_directory(path: str) -> bool:
-    return os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises if access is denied.
+    return host_files.is_directory(path)
 
 
 def _signature(path: str) -> FileSignature:
     try:
-        return signature_of(Path(path).stat())
+        return signature_of(host_files.status(path))
     except (OSError, ValueError):
         return ()

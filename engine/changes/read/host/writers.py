@@ -13,6 +13,7 @@ from engine.changes.observer import WriteAccess
 from engine.changes.read.files import FileContent
 from engine.changes.read.host.processes import program_processes, writable_files
 from engine.changes.read.host.proxies import proxy_of
+from engine.host import files as host_files
 from engine.host.processes import path_in_root, process_tree
 from engine.host.users import ACL_ATTRIBUTE, User, process_user
 
@@ -73,7 +74,10 @@ class ServiceWriters:
     def _is_read_only(self, path: str) -> bool:
         """Check whether the service's own mount forbids writes, as with ``ProtectSystem=``."""
         with suppress(OSError, IndexError):
-            return bool(os.statvfs(path_in_root(self._main[0], path)).f_flag & os.ST_RDONLY)
+            return bool(
+                host_files.filesystem_status(path_in_root(self._main[0], path)).f_flag
+                & os.ST_RDONLY
+            )
         return False
 
 

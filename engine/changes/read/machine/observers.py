@@ -16,6 +16,7 @@ from engine.changes.read.machine.listing import FileSearch
 from engine.checks.collector import CheckContext
 from engine.checks.host.read import proc
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
 from engine.host.processes import proc_text
 
 IDLE_INTERVAL_MS = 30_000
@@ -74,7 +75,7 @@ class FileObserver(_SubjectObserver):
         for path, status in files.items():
             if path in earlier and earlier[path][0] == signature_of(status):
                 self._parts[path] = earlier[path]
-            elif os.access(self._root + path, os.R_OK):
+            elif host_files.is_accessible(self._root + path, os.R_OK):
                 self._parts[path] = (signature_of(status), self._file(path, status))
         patterns = [*self._patterns, *(it.replace(".timer", ".service") for it in self._patterns)]
         return PartsReading(
@@ -87,7 +88,7 @@ class FileObserver(_SubjectObserver):
         # A link that a user has put in the place of a crontab must not reveal another file.
         is_users = _matches(path, subjects.USER_CRONTABS)
         text = proc.read_regular(
-            self._root + path if is_users else os.path.realpath(self._root + path)
+            self._root + path if is_users else host_files.real_path(self._root + path)
         )
         if not _matches(path, subjects.CRON_SCRIPTS):
             return _part(ChangeKind.CONFIG, path, without_comments(text), status)

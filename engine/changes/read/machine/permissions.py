@@ -1,6 +1,5 @@
 """The observer of the owner and mode of the paths that services use."""
 
-import grp
 import os
 import stat
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -16,6 +15,8 @@ from engine.changes.read.files import user_name
 from engine.changes.read.machine.used_paths import Need, service_users, used_paths
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind
+from engine.host import files as host_files
+from engine.host import identity
 from engine.host.users import User
 
 SEARCH_INTERVAL_MS = 300_000
@@ -77,7 +78,7 @@ class PermissionObserver(Observer):
         return PartsReading(
             parts=tuple(parts),
             forgotten=tuple(forgotten),
-            is_complete=bool(self._users) and len(paths) <= MAX_PATHS and os.geteuid() == 0,
+            is_complete=bool(self._users) and len(paths) <= MAX_PATHS and identity.own_uid() == 0,
         )
 
     def _follow(self, context: CheckContext, known: Mapping[PartKey, Part]) -> None:
@@ -119,7 +120,7 @@ class PermissionObserver(Observer):
     def _read_path(self, path: str, old: Part | None, context: CheckContext) -> Part | None:
         before = old.use if old else None
         try:
-            status = os.lstat(path)
+            status = host_files.status(path, follow=False)
         except OSError:
             status = None
         if status is None or stat.S_IFMT(status.st_mode) not in _WATCHED_TYPES:
@@ -188,6 +189,6 @@ def _is_rotated(old: Part, new: Part) -> bool:
 
 def _group_name(gid: int) -> str:
     try:
-        return grp.getgrgid(gid).gr_name
+        return identity.group(gid).gr_name
     except KeyError:
         return str(gid)

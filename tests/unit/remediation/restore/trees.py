@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.access.attributes import read_attributes
 from engine.changes.observer import Part
 from engine.changes.read.files import FileReader
 from engine.changes.read.host.releases import checkout_part
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.host.attributes import read_attributes
 
 needs_git = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

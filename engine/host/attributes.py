@@ -5,12 +5,15 @@ import os
 import sys
 from collections.abc import Mapping
 
+from engine.host.readings import reading
+
 SELINUX_LABEL = "security.selinux"
 CAPABILITIES = "security.capability"
 _COMPUTED = ("security.ima", "security.evm")
 """The kernel derives these from the content and the inode."""
 
 
+@reading("file.attributes")
 def read_attributes(file: int | str) -> dict[str, str]:
     """Return the attributes of a file, in hexadecimal."""
     try:
