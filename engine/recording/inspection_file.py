@@ -2,6 +2,7 @@
 
 import json
 import lzma
+import os
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +44,9 @@ def write_inspection(path: Path, recording: InspectionRecording) -> None:
     if _is_too_large(content):
         raise Malformed(f"{path} was not written: the recording exceeds {_limit()}")
     try:
-        replace_file(path, lzma.compress(content, preset=6), mode=0o600)
+        # The directory may be a service's, whose user must not get what root has read.
+        is_callers = str(path.parent.stat().st_uid) == os.environ.get("SUDO_UID") != "0"
+        replace_file(path, lzma.compress(content, preset=6), mode=0o600, keeps_owner=not is_callers)
     except OSError as error:
         raise Malformed(f"{path} cannot be written: {error.strerror}") from None
 

@@ -33,7 +33,12 @@ progress finish.
 
 
 def replace_file(
-    path: Path, data: bytes | str | Iterable[bytes], *, mode: int = 0o666, durable: bool = False
+    path: Path,
+    data: bytes | str | Iterable[bytes],
+    *,
+    mode: int = 0o666,
+    durable: bool = False,
+    keeps_owner: bool = False,
 ) -> None:
     """Atomically replace the file at ``path``. With concurrent writers, the last one wins.
 
@@ -45,20 +50,23 @@ def replace_file(
         data: The new content. Text is encoded as UTF-8.
         mode: The permissions, which apply from creation and are reduced by the umask.
         durable: Whether to sync the file and its directory before returning.
+        keeps_owner: Whether root keeps the file to itself, whoever owns the directory.
     """
     if isinstance(data, str):
         data = data.encode()
     with pinned_directory(path.parent) as parent:
-        _replace(parent / path.name, data, mode, durable=durable)
+        _replace(parent / path.name, data, mode, durable=durable, keeps_owner=keeps_owner)
 
 
-def _replace(path: Path, data: bytes | Iterable[bytes], mode: int, *, durable: bool) -> None:
+def _replace(
+    path: Path, data: bytes | Iterable[bytes], mode: int, *, durable: bool, keeps_owner: bool
+) -> None:
     # Each writer uses its own temporary file, even if two machines share the directory.
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     descriptor = os.open(scratch, CREATE_EXCLUSIVE, mode)
     try:
         with os.fdopen(descriptor, "wb") as file:
-            if hasattr(os, "geteuid") and os.geteuid() == 0:
+            if not keeps_owner and hasattr(os, "geteuid") and os.geteuid() == 0:
                 if (folder := path.parent.stat()).st_uid:
                     os.fchown(descriptor, folder.st_uid, folder.st_gid)
                 elif is_shared(path.parent):

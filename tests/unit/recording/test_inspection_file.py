@@ -2,6 +2,7 @@
 
 import json
 import lzma
+import os
 import stat
 
 import msgspec
@@ -36,6 +37,19 @@ def test_a_recording_is_private_and_opens_whole(tmp_path):
 
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert read_inspection(path) == RECORDING
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file away")
+@pytest.mark.parametrize(("caller", "owner"), [("", 0), ("1000", 0), ("33", 33)])
+def test_a_directorys_owner_gets_the_recording_only_if_that_user_has_called_sudo(
+    tmp_path, monkeypatch, caller, owner
+):
+    monkeypatch.setenv("SUDO_UID", caller)
+    os.chown(tmp_path, 33, 33)
+
+    write_inspection(path := tmp_path / "case.json.xz", RECORDING)
+
+    assert path.stat().st_uid == owner
 
 
 def test_a_recording_that_was_unpacked_and_saved_by_an_editor_opens(tmp_path):
