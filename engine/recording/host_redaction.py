@@ -43,6 +43,7 @@ _FILES, _LOGS = (
     ("log.", "held_file.", "discovery.written_file", "file.service_end"),
 )
 """The starts of the names of the readings that return any file, and of those that return a log."""
+_PLAIN_FIELDS = ("", "key", "PWD", "OLDPWD", "password_env")
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 
 
@@ -171,7 +172,7 @@ def _suspect(line: str) -> str:
 
 def _is_secret_field(name: str) -> bool:
     """Check the name of a field, a header or a variable. A field named "key" is usually an id."""
-    return name not in ("", "key", "PWD", "OLDPWD") and "/" not in name and is_secret_name(name)
+    return name not in _PLAIN_FIELDS and "/" not in name and is_secret_name(name)
 
 
 def _without_values(text: str, _name: str) -> str:

@@ -10,11 +10,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.model import FindingSeverity
 from engine.checks.settings import ChecksConfig
+from engine.checks.synthetic.settings import FlowConfig, SecretConfig
 from engine.core.codec import Malformed
 from engine.core.process.release import version_running
+from engine.core.secret_forms import MASK
 from engine.host import clock
 from engine.host.recording import RecordingHost, ReplayingHost, observing
 from engine.recording.host_redaction import HostRedactor
@@ -64,13 +67,25 @@ def record_inspection(request: InspectionRequest) -> tuple[Inspection, Inspectio
         found = request.run()
     redactor = HostRedactor()
     answers = redactor.recording(host.recording)
+    stored = replace(request, config=_for_replay(request.config))
     return found, InspectionRecording(
         release=version_running(),
-        request=redactor.value(msgspec.json.decode(msgspec.json.encode(request, enc_hook=str))),
+        request=redactor.value(msgspec.json.decode(msgspec.json.encode(stored, enc_hook=str))),
         time_zone=clock.time_zone(),
         outline=redactor.value(outline(found)),
         host=answers,
     )
+
+
+def _for_replay(config: ChecksConfig) -> ChecksConfig:
+    """Remove the settings that may be private and that only a reading uses."""
+    return replace(config, flow=tuple(map(_without_inputs, config.flow)))
+
+
+def _without_inputs(flow: FlowConfig) -> FlowConfig:
+    steps = (replace(it, method=it.verb, headers={}, form=None, json=None) for it in flow.step)
+    secrets = dict.fromkeys(flow.secrets, SecretConfig(env=MASK))
+    return replace(flow, step=tuple(steps), secrets=secrets)
 
 
 def replay_inspection(recording: InspectionRecording, target: str = "") -> Replay:
