@@ -24,6 +24,7 @@ from engine.core.secret_names import (
 )
 from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
+from engine.host.values import from_json, to_json
 from engine.recording.host_anonymity import FREE_TEXT_FIELDS, LOG_LINE, Anonymiser
 from engine.recording.stored_texts import TextEditor, path_of
 
@@ -77,6 +78,10 @@ class HostRedactor:
         return self._anonymiser.addresses(self._replacer.member(self._masker.member(plain)))
 
     def _masked(self, it: StoredAnswer) -> StoredAnswer:
+        if it.reading == "test.plugin":
+            # Any argument can be a password, as in check_snmp -C. The strand identifies the check.
+            argv, *others = it.subject
+            it = replace(it, subject=[to_json(from_json(argv, {})[:1]), *others])
         editor, path = self._masker, path_of(it).removesuffix("/etc/passwd")
         if it.reading.startswith(_LOGS):
             editor = editor._replace(text=self._log)

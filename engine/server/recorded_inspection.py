@@ -79,7 +79,8 @@ def record_inspection(request: InspectionRequest) -> tuple[Inspection, Inspectio
 
 def _for_replay(config: ChecksConfig) -> ChecksConfig:
     """Remove the settings that may be private and that only a reading uses."""
-    return replace(config, flow=tuple(map(_without_inputs, config.flow)))
+    plugins = tuple(replace(it, run=it.run[:1]) for it in config.command)
+    return replace(config, command=plugins, flow=tuple(map(_without_inputs, config.flow)))
 
 
 def _without_inputs(flow: FlowConfig) -> FlowConfig:

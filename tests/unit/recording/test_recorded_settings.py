@@ -8,9 +8,11 @@ import pytest
 
 from engine.checks.collector import CheckContext
 from engine.checks.datastores.read.credentials import configured_password
-from engine.checks.model import CheckReport
+from engine.checks.model import CheckReport, FindingSeverity
+from engine.checks.plugins.read.plugin import PluginCollector
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.read.flows import FlowCollector
+from engine.host.readings import strand
 from engine.server.inspection import Inspection
 from engine.server.recorded_inspection import (
     InspectionRequest,
@@ -64,4 +66,20 @@ def test_a_store_with_its_password_in_a_variable_replays(recorded, monkeypatch):
     _, replayed, text = recorded(settings, lambda it: configured_password(it.datastore["db"]))
 
     assert replayed
+    assert "sunshine" not in text
+
+
+def test_plugins_replay_without_their_arguments(recorded):
+    commands = [
+        {"name": f"exit {it}", "run": ["/bin/sh", "-c", f"exit {it}", "-C", "sunshine"]}
+        for it in (0, 2)
+    ]
+
+    def severity(check):
+        with strand((collector := PluginCollector(check)).name):
+            return collector.collect(CheckContext(now_ms=1, once=True)).findings[0].severity
+
+    live, replayed, text = recorded({"command": commands}, lambda it: [*map(severity, it.command)])
+
+    assert live == replayed == [FindingSeverity.INFO, FindingSeverity.CRITICAL]
     assert "sunshine" not in text
