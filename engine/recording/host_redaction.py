@@ -44,6 +44,11 @@ _FILES, _LOGS = (
     ("log.", "held_file.", "discovery.written_file", "file.service_end"),
 )
 """The starts of the names of the readings that return any file, and of those that return a log."""
+_LOGGED_PASSWORD = re.compile(
+    r"""(?i)(passw(?:or)?d(?:=|["']: ?)(["'])|passw(?:or)?d=)(?(2)[^"']+|[^\s&;,"']+)"""
+)
+"""An assignment in a log line. Unlike in a setting, a word after "password:" is usually prose."""
+_VARIABLE = re.compile(r"(?<![^\0])(\w{1,200})=[^\0]*")
 _PLAIN_FIELDS = ("", "key", "PWD", "OLDPWD", "password_env")
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 
@@ -109,6 +114,8 @@ class HostRedactor:
         if text and _is_secret_field(name) and not is_harmless_under_secret_name(name, text):
             self._learn(text)
             return MASK
+        if "\n" in text and (name == "Env" or text.endswith("\0")):
+            text = _VARIABLE.sub(_without_secret_lines, text)
         if (key := (text, name in FREE_TEXT_FIELDS)) not in self._texts:
             self._texts[key] = self._document(*key)
         return self._texts[key]
@@ -137,7 +144,7 @@ class HostRedactor:
         if not (_MAY_HAVE_SECRET.search(line) or SECRET_HINT.search(line)):
             return line
         if line not in self._lines:
-            shown = line
+            shown = _LOGGED_PASSWORD.sub(rf"\1{MASK}", line) if LOG_LINE.match(line) else line
             for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
                 shown = _without(shown, name, secret)
             edited = self._masker.document(line)
@@ -180,6 +187,12 @@ def _is_secret_field(name: str) -> bool:
     return name not in _PLAIN_FIELDS and "/" not in name and is_secret_name(name)
 
 
+def _without_secret_lines(variable: re.Match[str]) -> str:
+    """Mask a secret variable of several lines, of which only the first has the name."""
+    is_secret = "\n" in variable[0] and _is_secret_field(variable[1])
+    return f"{variable[1]}={MASK}" if is_secret else variable[0]
+
+
 def _without_values(text: str, _name: str) -> str:
     """Mask a file in which every value is a secret. The names of its settings stay, and it still parses."""
     if certificates := _CERTIFICATE.findall(text):
@@ -206,6 +219,7 @@ def _secret_arguments(words: list[str]) -> Iterator[tuple[int, str]]:
     known = set(credentials_in(" ".join(words)[:MAX_COMMAND_CHARS]))
     for index, (option, word) in enumerate(pairwise(words), start=1):
         is_named = option.startswith("-") and "=" not in option and is_secret_name(option)
+        is_named = is_named or option == "-setcookie"  # It lets anybody run code on an Erlang node.
         is_named = is_named and not is_harmless_under_secret_name(option, word)
         is_short = option in ("-p", "-a") and not _NO_PASSWORD.fullmatch(word)
         if (is_named or is_short) and word[:1] not in ("", "-"):

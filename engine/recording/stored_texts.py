@@ -67,8 +67,13 @@ class TextEditor(NamedTuple):
                 return [self.member(it, name) for it in self._items(found)]
             case dict():
                 is_group = name.lower().endswith(("passwords", "secrets", "tokens"))
-                members = cast("dict[str, object]", found).items()
-                return {key: self.member(it, name if is_group else key) for key, it in members}
+                members = cast("dict[str, object]", found)
+                # In a list of variables, each has the members "name" and "value".
+                names = {"value": own} if isinstance(own := members.get("name"), str) else {}
+                return {
+                    key: self.member(it, name if is_group else names.get(key, key))
+                    for key, it in members.items()
+                }
             case int() if "passw" in name.lower() and found > 99:
                 return found if (edited := self.text(str(found), name)) == str(found) else edited
             case _:

@@ -41,11 +41,22 @@ def redacted(*values, path="/srv/file"):
         '{{"Config": {{"Env": ["MYSQL_PASSWORD={}", "HOST=db"]}}}}',
         '{{"MESSAGE": "cannot connect to mysql://shop:{}@db/shop"}}\n{{"MESSAGE": "up"}}\n',
         "db:\n  password: {}\n  host: db\n",
+        "beam.smp\0-setcookie\0{}\0-noshell\0",
+        '{{"env": [{{"name": "DB_PASSWORD", "value": "{}"}}, {{"name": "HOST", "value": "db"}}]}}',
+        "2027-01-01 10:00:00 INFO connecting with password={} to db\n",
+        "2027-01-01 10:00:00 INFO settings {{'password': '{}', 'host': 'db'}}\n",
     ],
 )
 @pytest.mark.parametrize("secret", [SECRET, "sunshine"])
 def test_only_the_secret_is_replaced(template, secret):
     assert redacted(template.format(secret).encode()) == [template.format("<secret>").encode()]
+
+
+@pytest.mark.parametrize("template", ["A=b\0API_TOKEN={}\0C=d\0", '{{"Env": ["API_TOKEN={}"]}}'])
+def test_each_line_of_a_secret_variable_is_masked(template):
+    value = "first\nsecond" if "\0" in template else r"first\nsecond"
+
+    assert redacted(template.format(value)) == [template.format("<secret>")]
 
 
 def test_a_secret_that_a_setting_names_is_replaced_in_a_log_too():
