@@ -142,6 +142,8 @@ class Collector(ABC):
     """The ids of the checks that this collector runs."""
     service: str = ""
     """The only service that this collector reads, if there is one."""
+    subject: str = ""
+    """The name of the only object that this collector checks, if there is one."""
     interval_s: float = 10.0
     """Time between runs while everything is healthy."""
     idle_interval_s: float = 0.0

@@ -287,6 +287,8 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Why the last run had nothing to check."""
     limitation: Limitation | None = None
     """The parts of ``error``. A node of an earlier release sends none."""
+    subject: str = ""
+    """The name of the only object that the collector checks, if there is one."""
 
     def because(self, limitation: Limitation) -> "CollectorStatus":
         """Return this status with ``limitation`` as the reason why its checks cannot run."""
@@ -329,11 +331,17 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """This machine's probes of the other machines."""
     servers: tuple[ProxyServer, ...] = ()
 
-    def has_cleared(self, check: str, service: str) -> bool:
-        """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""
+    def has_cleared(
+        self, check: str, service: str, is_subject: Callable[[str], bool] = bool
+    ) -> bool:
+        """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy".
+
+        A collector of a single object must have run only if ``is_subject`` accepts that object's name.
+        """
         covering = [
             it
             for it in self.collectors
             if check in it.checks and it.service in ("", service) and not it.is_omission
         ]
-        return bool(covering) and all(it.ran_ms and not it.error for it in covering)
+        needed = (it for it in covering if not it.subject or is_subject(it.subject))
+        return bool(covering) and all(it.ran_ms and not it.error for it in needed)

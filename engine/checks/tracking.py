@@ -85,7 +85,10 @@ class ReportBuilder:
     def add(self, collector: Collector) -> None:
         """List a collector that has not run yet, so that its checks do not count as healthy."""
         status = CollectorStatus(
-            name=collector.name, checks=collector.checks, service=collector.service
+            name=collector.name,
+            checks=collector.checks,
+            service=collector.service,
+            subject=collector.subject,
         )
         self._states[collector.name] = _CollectorState(status)
 

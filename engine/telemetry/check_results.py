@@ -37,7 +37,7 @@ from engine.checks.traffic_readings import (
     ServiceSockets,
 )
 from engine.consensus.cluster.command_triggers import CommandTrigger
-from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
+from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding, object_name
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
 from engine.telemetry.network_results import NetworkResults
@@ -196,7 +196,7 @@ class CheckResults:
                 current.setdefault(tracked.digest, tracked)
         for digest, it in before.items():
             is_kept = at_ms - it.seen_ms < UNVERIFIED_MS and len(current) < MAX_FINDINGS_PER_NODE
-            if is_kept and not report.has_cleared(it.check.id, it.service):
+            if is_kept and not _has_checked(report, it.recorded):
                 current.setdefault(digest, it)
         if any(it.check.id == FULL.id and key not in current for key, it in before.items()):
             self.space_freed_ms = at_ms
@@ -433,9 +433,16 @@ class CheckResults:
         return (
             known is not None
             and now_ms - known[0] <= REPORT_STALE_MS
-            and known[1].has_cleared(finding.check, finding.service)
+            and _has_checked(known[1], finding)
             and finding_digest(finding) not in (*self._findings[node], *self._of_network)
         )
+
+
+def _has_checked(report: CheckReport, finding: Finding) -> bool:
+    kind, name = finding.object.kind, finding.object.name
+    return report.has_cleared(
+        finding.check, finding.service, lambda it: object_name(kind, it) == name
+    )
 
 
 def _warning_triggers_action(finding: TrackedFinding, manifest: Manifest) -> bool:

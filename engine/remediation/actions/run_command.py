@@ -83,7 +83,9 @@ class RunCommandHandler(ActionHandler[RunCommand]):
 
     def _has_cleared(self, found: UserAction, service: str) -> bool:
         report, trigger = self._report(), found.trigger
-        if report is None or not report.has_cleared(found.finding, service):
+        if report is None or not report.has_cleared(
+            found.finding, service, lambda name: found.object in ("", name)
+        ):
             return False
         # A warning also triggers the action if it is the cause of an outage.
         return not any(

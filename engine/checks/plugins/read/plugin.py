@@ -22,6 +22,7 @@ class PluginCollector(Collector):
     def __init__(self, check: CommandCheckConfig, retry_delay_s: float = RETRY_DELAY_S) -> None:
         """Set up ``check`` without running it."""
         self.name, self.service = f"command {check.name}", check.service
+        self.subject = check.name
         # A plugin may be expensive, so an incident does not make it run more often.
         self.interval_s = self.deep_interval_s = duration_ms("interval", check.interval) / 1_000
         self._limit_s = duration_ms("timeout", check.timeout) / 1_000

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.checks.collectors import machine_collectors
@@ -19,10 +20,12 @@ from engine.checks.printing import report_data
 from engine.checks.runner import CheckScheduler
 from engine.checks.settings import ChecksConfig
 from engine.config.loader import read_settings
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Manifest, Objective
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.host.local import HOST
 from engine.host.procfs import read_process_state
+from engine.telemetry.check_results import CheckResults
 from engine.telemetry.log_redaction import redact_example
 from tests.until import until
 
@@ -117,6 +120,28 @@ async def test_the_report_has_the_performance_data_and_no_secret():
     expected = {"label": "wait", "value": 2.5, "unit": "s", "warning": "1", "critical": "5"}
     assert (data["status"], data["findings"][0]["measurements"][0]) == ("warning", expected)
     assert secret not in str(data)
+
+
+@pytest.mark.parametrize(("codes", "is_cleared"), [((0, 3), True), ((3, 0), False)])
+async def test_only_its_own_plugin_decides_whether_a_problem_has_ended(codes, is_cleared):
+    manifest, results = Manifest("own", Objective(EXTERNAL_CALLER, 1_000, 1, 1), ()), CheckResults()
+
+    async def add_report(at_ms, codes):
+        checks = [
+            CommandCheckConfig(name, ("/bin/sh", "-c", f"exit {code}"))
+            for name, code in zip(("mail queue", "swap"), codes, strict=True)
+        ]
+        scheduler = CheckScheduler(
+            lambda _: map(PluginCollector, checks), tuple, SystemClock(), redact_example
+        )
+        results.add(replace(await scheduler.run_once(), at_ms=at_ms), at_ms, manifest)
+
+    await add_report(1_000, (2, 0))
+    [problem] = results.current(1_000)
+    await add_report(2_000, codes)
+
+    assert results.has_cleared(problem.recorded, 2_000) is is_cleared
+    assert bool(results.uncleared(2_000)) is not is_cleared
 
 
 def test_output_of_several_lines_is_split_into_text_and_data():
