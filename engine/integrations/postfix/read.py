@@ -20,6 +20,7 @@ from engine.host.processes import (
     parent_of,
     proc_path,
     process_tree,
+    status_numbers,
 )
 from engine.host.readings import reading
 from engine.integrations.postfix.deferrals import Deferral, parse_deferrals
@@ -82,7 +83,9 @@ def read_spool(pid: int) -> Spool:
         found = (_read_message(queue, paths[it], logs.get(it)) for it in sample)
         messages += filter(None, found)
         lengths[queue], is_complete = len(paths), is_complete and is_whole
-    config = environment_of(pid).get("MAIL_CONFIG", _DEFAULT_CONFIG)
+    # Any process can take a master's name, and root's postqueue runs the programs that main.cf names.
+    is_trusted = status_numbers(pid, "Uid")[:1] == [0]
+    config = (environment_of(pid) if is_trusted else {}).get("MAIL_CONFIG", _DEFAULT_CONFIG)
     return Spool(directory, lengths, messages, is_complete, config * (config != _DEFAULT_CONFIG))
 
 

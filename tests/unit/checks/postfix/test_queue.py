@@ -130,6 +130,25 @@ def test_a_queue_that_cannot_be_read_is_unavailable(queue, is_link):
         queue.findings()
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
+@pytest.mark.parametrize(("user", "option"), [(0, "-c /srv/mail "), (65_534, "")])
+def test_only_a_master_of_root_chooses_the_configuration_for_sudo(queue, user, option):
+    queue.add(600, REMOTE)
+    script, pipe = "printf master > /proc/self/comm; echo; read line", subprocess.PIPE
+    with subprocess.Popen(
+        ["postfix", "-c", script],
+        executable="/bin/sh",
+        stdin=pipe,
+        stdout=pipe,
+        cwd=queue.directory,
+        env={"MAIL_CONFIG": "/srv/mail"},
+        user=user,
+    ) as master:
+        master.stdout.readline()
+        queue.services = (ServiceTarget(name="mail", pids=(master.pid,)),)
+        assert queue.findings()[0].next_command == f"sudo postqueue {option}-p | head -n 40"
+
+
 def test_a_denied_queue_names_the_permission(queue, monkeypatch):
     def deny(_):
         raise PermissionError(13, "Permission denied")
