@@ -6,7 +6,7 @@ of its line. A secret that a setting names is also replaced wherever else it app
 
 import re
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Any
 
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from engine.core.secret_names import (
     announces_identifier,
     holds_credential,
     is_harmless_under_secret_name,
+    is_login,
     is_secret_file,
     is_secret_name,
 )
@@ -48,6 +49,15 @@ _LOGGED_PASSWORD = re.compile(
     r"""(?i)(passw(?:or)?d(?:=|["']: ?)(["'])|passw(?:or)?d=)(?(2)[^"']+|[^\s&;,"']+)"""
 )
 """An assignment in a log line. Unlike in a setting, a word after "password:" is usually prose."""
+_QUERY_VALUE = re.compile(
+    r"""(?i)(?<=[?&])(?:(\w{0,40}(?:pass|pwd|code|sid|session|auth|sig)\w{0,20}=)"""
+    r"""|([\w.-]{1,60}=)(?=[^\s&"'\\]{16}))[^\s&"'\\]+"""
+)
+"""A value in a logged URL that may sign a visitor in, by its name or by its length."""
+_ARGUMENT = re.compile(
+    r"""(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|(\S.*?))(?=\)*\s*[;{](?:\s|$))"""
+)
+"""The last argument of a statement in a file with semicolons and braces."""
 _VARIABLE = re.compile(r"(?<![^\0])(\w{1,200})=[^\0]*")
 _PLAIN_FIELDS = ("", "key", "PWD", "OLDPWD", "password_env")
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
@@ -114,8 +124,8 @@ class HostRedactor:
         if text and _is_secret_field(name) and not is_harmless_under_secret_name(name, text):
             self._learn(text)
             return MASK
-        if "\n" in text and (name == "Env" or text.endswith("\0")):
-            text = _VARIABLE.sub(_without_secret_lines, text)
+        if name == "Env" or text.endswith("\0"):
+            text = _VARIABLE.sub(_without_secret_value, text)
         if (key := (text, name in FREE_TEXT_FIELDS)) not in self._texts:
             self._texts[key] = self._document(*key)
         return self._texts[key]
@@ -132,19 +142,34 @@ class HostRedactor:
         pieces = _SEPARATOR.split(_PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text))
         lines = pieces[::2]
         settings = ["" if is_log or not _is_setting(it) else it for it in lines]
-        if SECRET_HINT.search(text) or "@" in text:
+        if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
             for index, name, secret in named_secrets([_suspect(it) for it in settings]):
-                if name == "://" or holds_credential(name, secret):
-                    self._learn(secret)
-                lines[index] = _without(lines[index], name, secret)
+                lines[index] = self._without_setting(lines[index], name, secret)
         pieces[::2] = map(self._line, self._words(lines) if "\0" in text else lines)
         return "".join(pieces)
+
+    def _without_setting(self, line: str, name: str, secret: str) -> str:
+        """Mask one secret of a line. A further statement in that line is searched by itself."""
+        rest = ""
+        if name != "://" and line.rstrip().endswith((";", "{", "}")) and secret in line:
+            start = line.rfind(secret)
+            found = _ARGUMENT.match(line, start - line[:start].endswith(('"', "'")))
+            if found and found.end() < start + len(secret):
+                secret = found[1] or found[2] or found[3] or ""
+                line, rest = line[: found.end()], line[found.end() :]
+        if name == "://" or holds_credential(name, secret):
+            self._learn(secret)
+        for _, *further in islice(named_secrets([rest]), 1):
+            rest = self._without_setting(rest, *further)
+        return (_without(line, name, secret) if secret else line) + rest
 
     def _line(self, line: str) -> str:
         if not (_MAY_HAVE_SECRET.search(line) or SECRET_HINT.search(line)):
             return line
         if line not in self._lines:
-            shown = _LOGGED_PASSWORD.sub(rf"\1{MASK}", line) if LOG_LINE.match(line) else line
+            shown = line
+            if LOG_LINE.match(line):
+                shown = _QUERY_VALUE.sub(rf"\1\2{MASK}", _LOGGED_PASSWORD.sub(rf"\1{MASK}", line))
             for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
                 shown = _without(shown, name, secret)
             edited = self._masker.document(line)
@@ -174,6 +199,8 @@ def _suspect(line: str) -> str:
     """Return "" for a sentence, and for a list of names such as ``After=ask-password.service``."""
     name, has_value, value = line.partition("=")
     is_directory = name in ("PWD", "OLDPWD") and value.startswith("/")
+    if value == MASK:
+        return ""
     is_list = has_value and name.isalpha() and not re.search(r"=|://", value)
     return (
         ""
@@ -187,10 +214,11 @@ def _is_secret_field(name: str) -> bool:
     return name not in _PLAIN_FIELDS and "/" not in name and is_secret_name(name)
 
 
-def _without_secret_lines(variable: re.Match[str]) -> str:
-    """Mask a secret variable of several lines, of which only the first has the name."""
-    is_secret = "\n" in variable[0] and _is_secret_field(variable[1])
-    return f"{variable[1]}={MASK}" if is_secret else variable[0]
+def _without_secret_value(variable: re.Match[str]) -> str:
+    """Mask a login, and a secret variable of several lines, of which only the first has the name."""
+    name, _, value = variable[0].partition("=")
+    is_secret = is_login(value[:MAX_COMMAND_CHARS]) or ("\n" in value and _is_secret_field(name))
+    return f"{name}={MASK}" if is_secret else variable[0]
 
 
 def _without_values(text: str, _name: str) -> str:

@@ -31,6 +31,9 @@ _LOGIN = re.compile(r"(?<= - )(?!- )\S{1,256}(?= \[(?!Errno)| \d\d/\w{3}/)")
 _FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)\Z")
 """A digest, a public key or a signature."""
+_BINARY_FIELDS = frozenset({"binding", "catalogue", "edits", "fleet", "rules", "services"})
+"""The fields of operations that hold bytes of another length, which no edit would leave readable."""
+_ANY_BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})++(?:[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)?")
 FieldEditor = Callable[[str, str], str]
 """A function from the name of a field and its text to the new text. A list item has no name."""
 
@@ -85,10 +88,10 @@ def with_edited_texts(recording: IncidentRecording, edit: FieldEditor) -> Incide
 
     @lru_cache(maxsize=65_536)
     def edited(field: bytes, string: bytes) -> bytes:
-        text = msgspec.json.decode(string, type=str)
-        if _BASE64.match(text):
+        name, text = field[1:-1].decode(), msgspec.json.decode(string, type=str)
+        if _BASE64.match(text) or (name in _BINARY_FIELDS and _ANY_BASE64.fullmatch(text)):
             return string
-        return msgspec.json.encode(edit(field[1:-1].decode(), text))
+        return msgspec.json.encode(edit(name, text))
 
     def edit_match(match: re.Match[bytes]) -> bytes:
         if match[2] is None:

@@ -1,5 +1,6 @@
 """``incident export-recording`` and ``lab replay``, on a stored ledger with a journal."""
 
+import hashlib
 import lzma
 import os
 import re
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 from engine.core.aws.bindings import SsmDocument
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.core.types import PlanProposed, RunCommand
 from engine.incidents.replay import read_stamped
 from engine.integrations.command.binding import CommandBinding
 from engine.recording import journal
@@ -120,6 +122,23 @@ def test_the_arguments_of_commands_and_mapped_addresses_are_removed(exported):
         roll_back=("/bin/deploy", "{release}"),
     )
     assert found.release.startswith("::ffff:198.18.")
+
+
+def test_a_plan_with_a_users_command_survives_the_redaction(exported):
+    action = RunCommand("payments", "clear", hashlib.sha256(b"settings").digest()[:16])
+    entry, submission, proposal = next(
+        (entry, submission, it)
+        for entry in exported.ledger
+        for submission in entry.submissions
+        for it in submission.operations
+        if isinstance(it, PlanProposed)
+    )
+    proposal = replace(proposal, plan=replace(proposal.plan, actions=(action,)))
+    entry = replace(entry, submissions=(replace(submission, operations=(proposal,)),))
+
+    [found] = redacted(replace(exported, ledger=(entry,))).ledger
+
+    assert found.submissions[0].operations[0].plan.actions == (action,)
 
 
 def test_a_replay_refuses_an_edited_time_or_entry_number(exported):

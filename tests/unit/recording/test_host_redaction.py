@@ -41,6 +41,10 @@ def redacted(*values, path="/srv/file"):
         '{{"Config": {{"Env": ["MYSQL_PASSWORD={}", "HOST=db"]}}}}',
         '{{"MESSAGE": "cannot connect to mysql://shop:{}@db/shop"}}\n{{"MESSAGE": "up"}}\n',
         "db:\n  password: {}\n  host: db\n",
+        "location / {{ fastcgi_param DB_PASSWORD {0}; fastcgi_param API_TOKEN {0}; root /a; }}\n",
+        'if ($http_x_deploy_token = "{}") {{\n',
+        'secure_link_md5 "{}";\n',
+        '10.0.0.1 - - [01/Jan/2027:10:00:00 +0000] "GET /?_user=a&_pass={0}&code={0} HTTP/1.1" 200\n',
         "beam.smp\0-setcookie\0{}\0-noshell\0",
         '{{"env": [{{"name": "DB_PASSWORD", "value": "{}"}}, {{"name": "HOST", "value": "db"}}]}}',
         "2027-01-01 10:00:00 INFO connecting with password={} to db\n",
@@ -57,6 +61,12 @@ def test_each_line_of_a_secret_variable_is_masked(template):
     value = "first\nsecond" if "\0" in template else r"first\nsecond"
 
     assert redacted(template.format(value)) == [template.format("<secret>")]
+
+
+def test_a_login_in_a_variable_is_masked():
+    assert redacted("ADMIN_LOGIN=admin:sunshine\0HOST=db:5432\0") == [
+        "ADMIN_LOGIN=<secret>\0HOST=db:5432\0"
+    ]
 
 
 def test_a_secret_that_a_setting_names_is_replaced_in_a_log_too():
