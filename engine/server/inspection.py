@@ -1,7 +1,7 @@
 """Runs all direct checks once on this machine, with discovered services and without settings."""
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -52,6 +52,8 @@ from engine.topology.model import SystemMap
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
 
+CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
+"""After this many restarts, a process of this age that follows a crash is in a crash loop."""
 WALKS_TIMEOUT_S = 60.0
 """The limit for all walks, because a test of a path on a dead network mount never returns."""
 MAX_NAMED_SITES = 3
@@ -109,6 +111,8 @@ async def inspect_machine(
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
     states = await read_states(found)
+    now_ms = HostClock().unix_ms()
+    crashing = {name for name, it in states.items() if _keeps_crashing(it, now_ms)}
     calls = infer_calls(found, {})
     targets = [
         service_target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
@@ -132,7 +136,10 @@ async def inspect_machine(
     )
     report = await scheduler.run_once()
     by_name = {it.name: it for it in found}
-    walked = [_walked(it, by_name.get(it.name), states.get(it.name)) for it in services]
+    walked = [
+        _walked(it, by_name.get(it.name), states.get(it.name), is_crashing=it.name in crashing)
+        for it in services
+    ]
 
     def walk() -> Iterator[Walk]:
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
@@ -153,7 +160,7 @@ async def inspect_machine(
         walks, unfinished = [await _walk_elsewhere(target, fleet, unknown)], []
     else:
         walks = walks if fleet is None else await fleet.continued(walks)
-    failed = list(_failed_services(found, states))
+    failed = list(_failed_services(found, states, crashing))
     failed += _walk_findings(walks, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
     sites = _with_verdicts(report.sites, walks)
@@ -214,16 +221,29 @@ async def _finished_walks(walks: Iterator[Walk]) -> tuple[list[Walk], list[Colle
 
 
 def _walked(
-    target: ServiceTarget, found: DiscoveredService | None, state: ObservedState | None
+    target: ServiceTarget,
+    found: DiscoveredService | None,
+    state: ObservedState | None,
+    *,
+    is_crashing: bool = False,
 ) -> WalkedService:
     """Describe a service for the walk."""
     files = (found.errors, *(it.path for it in found.logs)) if found is not None else ()
     service = described(target, found.resource if found is not None else {}, files)
+    if is_crashing:
+        return replace(service, pids=(), is_running=False, exit="it keeps restarting")
     if state is None or state.alive or state.exit == ON_DEMAND:
         return service
     return replace(
         service, pids=(), is_running=False, exit=state.exit, was_stopped=state.on_purpose
     )
+
+
+def _keeps_crashing(state: ObservedState, now_ms: int) -> bool:
+    """Check whether a running service is only between two crashes, which a single poll would miss."""
+    is_young = now_ms - state.started_ms < CRASH_LOOP_AGE_MS
+    has_failed = state.last_exit not in ("", CLEAN_EXIT)
+    return state.alive and is_young and has_failed and state.restarts >= CRASH_LOOP_RESTARTS
 
 
 def _walk_finding(walk: Walk) -> CheckFinding:
@@ -307,7 +327,9 @@ def _is_server(program: str) -> bool:
 
 
 def _failed_services(
-    services: Sequence[DiscoveredService], states: dict[str, ObservedState]
+    services: Sequence[DiscoveredService],
+    states: dict[str, ObservedState],
+    crashing: Container[str],
 ) -> Iterator[CheckFinding]:
     """Yield a finding for each service that has failed, or that its orchestrator reports as unhealthy."""
     for service in services:
@@ -317,6 +339,12 @@ def _failed_services(
         if not state.alive and state.exit not in ("", CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND):
             what = "failed in its last run" if service.job else "is not running"
             summary = f"{service.name} {what} ({state.exit})."
+            is_critical = not service.job
+        elif service.name in crashing:
+            summary = (
+                f"{service.name} has just crashed again ({state.last_exit}), "
+                f"and has been restarted {state.restarts} times."
+            )
             is_critical = not service.job
         elif state.complaints:
             summary = f"{service.name}: {state.complaints[0].in_words}."
