@@ -391,7 +391,6 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
             _settings_error(settings, manifest)
             or _expectation_error(settings)
             or _action_error(settings)
-            or _plugin_error(settings)
         )
     except Malformed as error:
         objection = str(error)
@@ -529,13 +528,6 @@ def _action_error(settings: EngineSettings) -> str:
         for key, argv in action.commands.items():
             if objection := objection_to(argv):
                 return f"action {action.name!r}: {key}: {objection}"
-    return ""
-
-
-def _plugin_error(settings: EngineSettings) -> str:
-    for check in settings.checks.command:
-        if objection := objection_to(check.run):
-            return f"checks.command {check.name!r}: run: {objection}"
     return ""
 
 

@@ -21,14 +21,24 @@ _STATES = {0: "passes", 1: "warns", 2: "is critical"}
 RESULT = Check(
     id="command.result",
     title="One of your own checks reports a problem",
-    why="You have listed its plugin in `[[checks.command]]`.",
+    why="What this check tests is outside the limits that you have set for it.",
     condition="Critical if the plugin exits with 2, a warning if it exits with 1, and information "
     "if it exits with 0. In a running instance, a new problem counts once it has repeated after 5 s.",
     unit="",
     permission="root, to run the plugin as another user",
     role=CheckRole.SYMPTOM,
 )
-CHECKS = (RESULT,)
+NO_RESULT = Check(
+    id="command.unknown",
+    title="One of your own checks has no result",
+    why="A problem that its plugin would report stays unnoticed.",
+    condition="A warning if the plugin is missing, unsafe or too slow, or exits with another code "
+    "than 0, 1 or 2.",
+    unit="",
+    role=CheckRole.SYMPTOM,
+    opens_incident=False,
+)
+CHECKS = (RESULT, NO_RESULT)
 
 
 def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutput) -> CheckFinding:
@@ -54,6 +64,17 @@ def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutp
             *map(_described, output.measurements),
         ),
         measurements=output.measurements,
+    )
+
+
+def no_result_finding(check: CommandCheckConfig, reason: str) -> CheckFinding:
+    """Return the finding for a plugin that states no result."""
+    return CheckFinding(
+        check=NO_RESULT.id,
+        severity=FindingSeverity.WARNING,
+        object=CheckedObject("command", check.name),
+        service=check.service,
+        summary=f"The check {check.name} has no result. {reason}",
     )
 
 

@@ -32,6 +32,8 @@ class CommandCheckConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True
                 f"run: this is not a command. List a program and fewer than {MAX_ARGUMENTS} "
                 'arguments, as in ["/usr/lib/nagios/plugins/check_swap", "-w", "20%"]'
             )
+        if not self.run[0].startswith("/"):
+            raise ValueError(f"run: {self.run[0]!r} is not an absolute path. Use the full path")
         if self.user in ("root", "0"):
             raise ValueError("user: a plugin never runs as root. Name another user")
         if duration_ms("interval", self.interval) < MIN_INTERVAL_MS:

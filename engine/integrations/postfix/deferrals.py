@@ -25,7 +25,7 @@ class Reason(Enum):
     REFUSED = (
         r"connect to .*: (?:Connection refused|No such file or directory)",
         "{server} does not accept connections",
-        "Start that server, or correct its address in relayhost or the transport",
+        "Start that server, or correct its address in relayhost or a transport setting",
     )
     DENIED = (
         r"connect to .*: Permission denied",

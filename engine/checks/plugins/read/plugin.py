@@ -1,8 +1,8 @@
 """The collector that runs one Nagios plugin."""
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
-from engine.checks.model import CheckFinding, FindingSeverity
-from engine.checks.plugins.findings import RESULT, plugin_finding
+from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity
+from engine.checks.plugins.findings import NO_RESULT, RESULT, no_result_finding, plugin_finding
 from engine.checks.plugins.output import parse_output
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.synthetic.settings import duration_ms
@@ -17,7 +17,7 @@ RETRY_DELAY_S = 5.0
 class PluginCollector(Collector):
     """Runs a plugin, and once more if its result has become worse."""
 
-    checks = (RESULT.id,)
+    checks = (RESULT.id, NO_RESULT.id)
 
     def __init__(self, check: CommandCheckConfig, retry_delay_s: float = RETRY_DELAY_S) -> None:
         """Set up ``check`` without running it."""
@@ -32,12 +32,25 @@ class PluginCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Run the plugin, and return its result as one finding."""
-        finding = self._run()
-        if finding.severity > self._severity and not context.once:
+        result = self._attempt()
+        if _severity_of(result) > self._severity and not context.once:
             clock.sleep(self._retry_delay_s)
-            finding = min(self._run(), finding, key=lambda it: it.severity)
-        self._severity = finding.severity
-        return CollectorResult((finding,))
+            result = min(self._attempt(), result, key=_severity_of)
+        self._severity = _severity_of(result)
+        return result
+
+    def _attempt(self) -> CollectorResult:
+        try:
+            return CollectorResult((self._run(),))
+        except CheckUnavailableError as error:
+            if error.permission:
+                raise
+            # The plugin's own problem, if it had one, has not been seen to end.
+            status = CollectorStatus(
+                name=self.name, checks=(RESULT.id,), service=self.service, subject=self.subject
+            )
+            finding = no_result_finding(self._check, error.reason)
+            return CollectorResult((finding,), unavailable=(status.because(error.limitation),))
 
     def _run(self) -> CheckFinding:
         check, user = self._check, self._user()
@@ -55,7 +68,7 @@ class PluginCollector(Collector):
                 remedy="Correct its permissions, or set another user.",
             ) from None
         except OSError as error:
-            raise CheckUnavailableError(f"{check.run[0]} failed: {error.strerror}.") from None
+            raise CheckUnavailableError(f"The plugin cannot run: {error.strerror}.") from None
         text = (done.stdout.strip() or done.stderr).decode(errors="replace")
         return plugin_finding(check, done.returncode, parse_output(text))
 
@@ -70,3 +83,7 @@ class PluginCollector(Collector):
         if own not in (0, user.uid):
             raise CheckUnavailableError(f"Only root can run a plugin as {name}.", "root")
         return user
+
+
+def _severity_of(result: CollectorResult) -> FindingSeverity:
+    return result.findings[0].severity

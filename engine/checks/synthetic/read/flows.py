@@ -45,7 +45,7 @@ class FlowCollector(Collector):
     ) -> None:
         """Set up ``flow``. Its first success is recorded in ``state_dir``, to outlast a restart."""
         self.name = f"flow {flow.name}"
-        self.service = service
+        self.service, self.subject = service, flow.name
         # A flow signs in and may write, so an incident does not make it run more often.
         self.interval_s = self.deep_interval_s = duration_ms("interval", flow.interval) / 1_000
         self._step_timeout_s = duration_ms("timeout", flow.timeout) / 1_000

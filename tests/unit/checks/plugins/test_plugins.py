@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, CheckUnavailableError
+from engine.checks.collector import CheckContext
 from engine.checks.collectors import machine_collectors
 from engine.checks.model import FindingSeverity, Measurement
 from engine.checks.plugins.output import parse_output
@@ -40,6 +40,12 @@ def result_of(*argv, **fields):
     return finding
 
 
+def reason_for_no_result(*argv, **fields):
+    finding = result_of(*argv, **fields)
+    assert (finding.check, finding.severity) == ("command.unknown", FindingSeverity.WARNING)
+    return finding.summary
+
+
 @pytest.fixture
 def shared():
     with tempfile.TemporaryDirectory() as name:
@@ -66,8 +72,9 @@ def test_a_port_is_checked_with_its_response_time():
 
 @debian
 def test_a_usage_error_is_no_result():
-    with pytest.raises(CheckUnavailableError, match=r"unknown \(exit code 3\)"):
-        result_of(PLUGINS / "check_load", "--no-such-option")
+    assert "unknown (exit code 3)" in reason_for_no_result(
+        PLUGINS / "check_load", "--no-such-option"
+    )
 
 
 @pytest.mark.parametrize(
@@ -75,13 +82,36 @@ def test_a_usage_error_is_no_result():
     [("exit 127", "exit code 127"), ("kill -9 $$", "signal 9"), ("yes", "too large")],
 )
 def test_a_plugin_that_breaks_is_not_checked(script, reason):
-    with pytest.raises(CheckUnavailableError, match=reason):
-        result_of("/bin/sh", "-c", script)
+    assert reason in reason_for_no_result("/bin/sh", "-c", script)
+
+
+def test_a_missing_plugin_is_a_warning_and_leaves_the_settings_valid(tmp_path):
+    service = '[[service]]\nname = "shop"\nhealth = "tcp://127.0.0.1:1"\n'
+    (path := tmp_path / "settings.toml").write_text(
+        f'{service}[[checks.command]]\nname = "own"\nrun = ["/no/such/plugin"]\n'
+    )
+    [check] = read_settings(path)[0].checks.command
+    assert "/no/such/plugin: no such file" in reason_for_no_result(*check.run)
+
+
+def test_a_plugin_that_others_can_change_does_not_run(shared):
+    (script := shared / "check").write_text(f"#!/bin/sh\ntouch {shared}/ran\n")
+    script.chmod(0o777)
+    assert "other users can write" in reason_for_no_result(script)
+    assert not (shared / "ran").exists()
+
+
+async def test_a_child_neither_hides_the_result_nor_outlives_its_plugin(shared):
+    finding = result_of("/bin/sh", "-c", f"sleep 600 & echo $! >{shared}/pid; echo bad; exit 2")
+    assert (finding.severity, finding.summary[-6:]) == (FindingSeverity.CRITICAL, "“bad”.")
+    pid = int((shared / "pid").read_text())
+    await until(lambda: read_process_state(pid) in (None, "Z"))
 
 
 async def test_a_plugin_that_hangs_is_killed_with_its_children(shared):
-    with pytest.raises(CheckUnavailableError, match="killed after 2s"):
-        result_of("/bin/sh", "-c", f"sleep 600 & echo $! >{shared}/pid; wait", timeout="2s")
+    assert "killed after 2s" in reason_for_no_result(
+        "/bin/sh", "-c", f"sleep 600 & echo $! >{shared}/pid; wait", timeout="2s"
+    )
     pid = int((shared / "pid").read_text())
     await until(lambda: read_process_state(pid) in (None, "Z"))
 
@@ -92,8 +122,7 @@ def test_a_plugin_gets_neither_root_nor_the_variables_of_the_instance(monkeypatc
     script = 'echo "$(id -u) $(id -G) [$SLACK_TOKEN]"'
     assert result_of("/bin/sh", "-c", script).summary.endswith(": “65534 65534 []”.")
     assert result_of("/usr/bin/id", "-un", user="daemon").summary.endswith(": “daemon”.")
-    with pytest.raises(CheckUnavailableError, match="rights of root"):
-        result_of("/usr/bin/id", user="00")
+    assert "rights of root" in reason_for_no_result("/usr/bin/id", user="00")
     with pytest.raises(PermissionError):
         HOST.run_plugin(["/usr/bin/id"], None, 10)
 
@@ -141,7 +170,7 @@ async def test_only_its_own_plugin_decides_whether_a_problem_has_ended(codes, is
     await add_report(2_000, codes)
 
     assert results.has_cleared(problem.recorded, 2_000) is is_cleared
-    assert bool(results.uncleared(2_000)) is not is_cleared
+    assert (problem.digest in {it.digest for it in results.uncleared(2_000)}) is not is_cleared
 
 
 def test_output_of_several_lines_is_split_into_text_and_data():
@@ -171,7 +200,6 @@ def test_any_output_gives_printable_lines(text):
     ("keys", "error"),
     [
         ('run = ["check_load"]', "not an absolute path"),
-        ('run = ["/no/such/plugin"]', "no such file"),
         ("run = []", "not a command"),
         ('run = ["/bin/true"]\nuser = "root"', "never runs as root"),
         ('run = ["/bin/true"]\ntimeout = "1h"', "too long"),
