@@ -68,6 +68,14 @@ _UNRESOLVED = re.compile(
     r"|unknown (?:mysql )?server host"
 )
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
+_AS_ROUTE = (
+    r"(?:\b(?:GET|HEAD|POST|PUT|PATCH|DELETE)|(?i:\b(?:route|ur[il]|request|endpoint))|Server Error)"
+    r"\W{{1,4}}{0}(?![\w/])|{0}(?:\?\w| \[[A-Z]+\]| HTTP/)"
+)
+_AS_FILE = (
+    r"""["'`]{0}/?["'`]|{0}/?\)?:? \(?(?:\d+: |Permission|Read-only|No space|E[A-Z]{{4}})"""
+    r"|(?i:open|mkdir|creat|writ|file|director|folder|renam)\w*(?: to| in)?\W{{1,3}}{0}"
+)
 _HOST = r"(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1|\[::1?\]|(?<!-)(?:[a-z][\w-]*+\.)+[a-z]{2,})"
 _ADDRESS = re.compile(rf"""(?<![\w./]){_HOST}(?::|["')]*, (?:port[ =])?| port )(\d{{2,5}})\b""")
 _BARE_PORT = re.compile(r"(?i)(?:port[ =:]{1,2}| :{1,3})(\d{2,5})\b")
@@ -133,6 +141,15 @@ class LoggedError(NamedTuple):
             re.search(r"(?i)write|writing|writable|create|mkdir|append|rename", self.line)
             is not None
         )
+
+    def names_route(self, path: str) -> bool:
+        """Check whether the line names ``path`` as the path of a URL."""
+        return re.search(_AS_ROUTE.format(re.escape(path)), self.line) is not None
+
+    def names_file(self, path: str) -> bool:
+        """Check whether the line names ``path`` as the object of a file operation."""
+        is_object = re.search(_AS_FILE.format(re.escape(path)), self.line) is not None
+        return is_object and not self.names_route(path)
 
 
 def decisive_error(lines: Sequence[str]) -> LoggedError | None:

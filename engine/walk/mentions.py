@@ -19,6 +19,7 @@ from engine.walk.errors import LoggedError, names_address, quoted, without_calle
 from engine.walk.model import (
     Cause,
     PathProblem,
+    PathTest,
     Step,
     StepResult,
     System,
@@ -167,6 +168,8 @@ class MentionTests:
                 test = test._replace(
                     path=test.path if test.attributes else redact_example(test.path)
                 )
+                if _is_url(path, test, error):
+                    continue
                 # If not even its first directory exists, the path may be that of a URL.
                 is_absent = test.problem is PathProblem.MISSING and test.path.count("/") == 1
                 if not (
@@ -192,3 +195,11 @@ class MentionTests:
             return self.confinement(name, error)
         ports = error.addresses if error.number == errno.EACCES else ()
         return next(filter(None, (self.denial(name, it) for it in ports)), suspect)
+
+
+def _is_url(path: str, test: PathTest, error: LoggedError) -> bool:
+    """Check whether a test has failed only because ``path`` is that of a URL, and so has no directory."""
+    if test.problem is PathProblem.MISSING:
+        return test.path.count("/") == 1 and error.names_route(path)
+    # The test of a new file ends at its nearest directory. A full one explains the error anyway.
+    return test.path == "/" and test.problem is not PathProblem.FULL and not error.names_file(path)

@@ -74,8 +74,28 @@ def lines_after(error: LoggedError, lines: Sequence[str]) -> Sequence[str]:
 
 def was_survived(error: LoggedError, later: Sequence[str]) -> bool:
     """Check whether a start went on after an error that does not call itself fatal."""
-    progress = [it for it in later if not _NO_PROGRESS.match(it) and not decisive_error([it])]
-    return len(progress) >= MIN_LATER_LINES and not _is_severe(error)
+    return len(_progress_in(later)) >= MIN_LATER_LINES and not _is_severe(error)
+
+
+def _progress_in(lines: Iterable[str]) -> list[str]:
+    return [it for it in lines if not _NO_PROGRESS.match(it) and not decisive_error([it])]
+
+
+def unsurvived_first(errors: Sequence[LoggedError], lines: Sequence[str]) -> list[LoggedError]:
+    """Move to the end each error after which a service went on, until a severe error of the OS ended it.
+
+    A server that fails while it runs has the errors of its clients just before the fatal one.
+    """
+
+    def was_outlived(error: LoggedError) -> bool:
+        later = lines_after(error, lines)
+        last = [it for it, _ in severe_errors(later) if it.number][-1:]
+        if not last or last[0].number == error.number or not rival_of(error, last, lines):
+            return False
+        between = later[: len(later) - len(lines_after(last[0], later))]
+        return len(_progress_in(between)) >= MIN_LATER_LINES
+
+    return sorted(errors, key=was_outlived)
 
 
 def _is_severe(error: LoggedError) -> bool:

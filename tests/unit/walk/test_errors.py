@@ -5,7 +5,8 @@ import errno
 import pytest
 
 from engine.topology.proxy.model import Address
-from engine.walk.errors import decisive_error, names_address, quoted, without_callees
+from engine.walk.errors import decisive_error, errors_in, names_address, quoted, without_callees
+from engine.walk.relevance import unsurvived_first
 
 PYTHON = """\
 [WARNING] could not load the optional cache
@@ -78,3 +79,13 @@ def test_the_port_that_is_in_use_may_be_on_the_line_before():
 def test_a_quote_leaves_out_a_stack_trace_on_the_same_line():
     error = decisive_error([r"Fatal error: no function arrray()\nStack trace:\n#0 {main}"])
     assert quoted(error) == "“Fatal error: no function arrray()”"
+
+
+@pytest.mark.parametrize(("progress", "first"), [(3, errno.ENOSPC), (0, errno.ENOENT)])
+def test_an_error_after_which_a_server_went_on_yields_to_the_fatal_one(progress, first):
+    lines = [
+        'FATAL:  role "root" does not exist',
+        *["LOG:  checkpoint complete"] * progress,
+        "FATAL:  could not write to the log: No space left on device",
+    ]
+    assert unsurvived_first(errors_in(lines), lines)[0].number == first

@@ -129,3 +129,20 @@ def test_one_closed_tab_is_no_outage():
     assert not visits((9_000, 499)).is_outage
     assert visits((9_000, 499), (9_000, 499)).is_outage
     assert visits((9_000, 500)).is_outage
+
+
+@pytest.mark.parametrize(
+    ("line", "suspect"),
+    [
+        ("ERROR POST /uploads/new failed: permission denied", None),
+        ("ERROR Exception on /uploads/new [POST]: Permission denied", None),
+        ('level=error path=/uploads/new err="write: permission denied"', None),
+        ("ERROR GET /uploads/new failed: no such file or directory", None),
+        ("PermissionError: [Errno 13] Permission denied: '/uploads/new'", "/"),
+        ("error: mkdir /uploads: permission denied", "/"),
+    ],
+)
+def test_the_path_of_a_url_is_not_taken_for_a_file(host, line, suspect):
+    host.status, host.error = 500, line
+    cause = host.walk().cause
+    assert (cause.object.name if cause.object.kind == "path" else None) == suspect
